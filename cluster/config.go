@@ -164,6 +164,10 @@ type Config struct {
 	// Acknowledged is called with the IDs of submitted jobs just before the node acknowledges them,
 	// so that a fault-injection run can check that none is lost. It may be called concurrently.
 	Acknowledged func(ids []string)
+	// DropLease is asked about each result of a task, and of a function's named step. If it returns
+	// true, the lease ends first, so that the work runs again. It is for fault injection, and may be
+	// called concurrently.
+	DropLease func(m *fsm.Machine, task fsm.TaskRef, step string) bool
 	// CacheBytes is the size of the state's block cache; 0 selects the default of package fsm.
 	CacheBytes int64
 	// MemoryBytes is the memory limit of the process, to which caches and queues are sized; 0: none.

@@ -205,6 +205,7 @@ func (n *Node) apiConfig() api.Config {
 		Now:          n.now,
 		Zones:        n.cfg.zones,
 		Acknowledged: n.cfg.Acknowledged,
+		DropLease:    n.cfg.DropLease,
 		Metrics:      metrics.New(n, n.latencies),
 		History:      n.history.Store,
 		Changes:      n.changesAfter,

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -48,12 +49,13 @@ var commands = []command{
 
 	// Worker sessions.
 	row(inOrder, (*fsmpb.Command).GetOpenSession, journal.OpenSession),
-	row(inOrder, (*fsmpb.Command).GetCloseSession, journal.CloseSession),
-	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
+	row(inOrder, (*fsmpb.Command).GetCloseSession, closeSession),
+	core(inOrder, (*fsmpb.Command).GetDrainSession, drainSession),
 	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),
 	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected).since(meta.VersionConnected),
 	core(inOrder, (*fsmpb.Command).GetDetachSessions, worker.DetachSessions).since(meta.VersionSilence),
 	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce).since(meta.VersionAnnounce),
+	core(deferrable, (*fsmpb.Command).GetAnnounceWorkflows, catalog.Announce).since(meta.VersionCatalog),
 
 	// Reports about tasks.
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
@@ -128,6 +130,16 @@ var commands = []command{
 
 func submitJob(t *kernel.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	return batches.In(t).Adopt(c, submit.SubmitJob(t.Core(), c, txn.FromCaller))
+}
+
+func closeSession(t *kernel.Tx, c *fsmpb.CloseSession) txn.Answer {
+	catalog.Withdraw(t.Core(), c.Session)
+	return journal.CloseSession(t, c)
+}
+
+func drainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
+	catalog.Withdraw(t, c.Session)
+	return worker.DrainSession(t, c)
 }
 
 func resumeQueue(t *kernel.Tx, c *fsmpb.ResumeQueue) txn.Answer {

@@ -30,6 +30,7 @@
 //	children   child jobs
 //	undo       compensation (sagas)
 //	journal    durable functions; under internal
+//	catalog    the workflows that workers register; under internal
 //	tasklog    the logs of tasks
 //	tokens     API tokens and roles
 //	namespaces quotas and deletion of namespaces

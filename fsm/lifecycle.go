@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
@@ -344,6 +345,7 @@ func (features) Check(c *kernel.Checker) {
 	namespaces.For(c).Check()
 	signals.For(c).Check()
 	journal.CheckOffers(c)
+	catalog.Check(c)
 }
 
 // TimerSubject describes the subject of a timer that belongs to no job, for an incident report.

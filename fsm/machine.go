@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -64,6 +65,7 @@ type View struct {
 	ofAudit
 	ofNamespaces
 	ofSignals
+	ofCatalog
 }
 
 type (
@@ -76,13 +78,17 @@ type (
 	ofAudit      = audit.View
 	ofNamespaces = namespaces.View
 	ofSignals    = signals.View
+	ofCatalog    = catalog.View
 )
 
 // View opens a view of the last committed state. Once the machine is closing, its reads fail with
 // pebble.ErrClosed.
 func (m *Machine) View() *View {
 	v := m.Machine.View()
-	return &View{v, view.Of(v), schedules.Of(v), batches.Of(v), dead.Of(v), tasklog.Of(v), webhooks.Of(v), audit.Of(v), namespaces.Of(v), signals.Of(v)}
+	return &View{
+		v, view.Of(v), schedules.Of(v), batches.Of(v), dead.Of(v), tasklog.Of(v), webhooks.Of(v), audit.Of(v), namespaces.Of(v),
+		signals.Of(v), catalog.View{View: v},
+	}
 }
 
 // Tokens returns the cluster's API tokens. It returns nil if there are none, in which case callers

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -239,6 +240,7 @@ const (
 	// VersionAtMostOnce is the version from which tasks may run at most once, and releases may say that
 	// a task has not started.
 	VersionAtMostOnce = meta.VersionAtMostOnce
+	VersionCatalog    = meta.VersionCatalog
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds
 	// VersionRemovedNodes is the version from which the state records removed nodes.
@@ -526,3 +528,6 @@ func Deadlock(job string) Reason { return view.Deadlock(job) }
 
 // ChainCut is the last reason of a chain that is too long to follow further than a job.
 func ChainCut(job string) Reason { return view.ChainCut(job) }
+
+// GraphOf returns the graph of a registered workflow or task, or nil if its name is invalid.
+func GraphOf(w *fsmpb.Workflow) []byte { return catalog.GraphOf(w) }

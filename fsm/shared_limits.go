@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/schedules"
 )
@@ -13,3 +15,9 @@ func (m *Machine) SharedLimits(v *View) []meta.LimitUse {
 		meta.LimitUse{Name: "schedules", Used: c.SchedulesCreated - c.SchedulesDeleted, Limit: schedules.SchedulesMax})
 	return append(all, v.SignalLimits()...)
 }
+
+// MaxAnnouncedBytes limits the workflows of one worker, by AnnouncedBytes.
+const MaxAnnouncedBytes = catalog.MaxReleaseBytes
+
+// AnnouncedBytes is what a workflow counts toward that limit.
+func AnnouncedBytes(w *fsmpb.Workflow) uint64 { return catalog.Size(w) }

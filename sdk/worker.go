@@ -177,8 +177,8 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 }
 
 // Register adds tasks to the worker. A workflow stands for those of its tasks that have handlers.
-// A worker receives only tasks that it has registered. Once Run has been called, Register logs an
-// error and does nothing else.
+// A worker receives only tasks that it has registered, and others can start the units by name. Once
+// Run has been called, Register logs an error and does nothing else.
 func (w *Worker) Register(units ...Registrable) {
 	at := caller(1)
 	w.registering.Lock()

@@ -28,6 +28,7 @@ type session struct {
 	over           chan struct{} // closed when the session has ended
 	wake           chan struct{} // capacity 1; tells the sender that there is something to send
 	clusterVersion atomic.Uint32 // 0 until a node of release 0.5 has sent an assignment
+	announced      atomic.Uint64 // the key of the last session for which announce was started
 	// changed, capacity 1, tells a drain that an attempt has ended or a report was answered.
 	changed chan struct{}
 	giveUp  chan error    // capacity 1; the worker is stuck and must exit

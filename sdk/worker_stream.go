@@ -120,6 +120,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.outage.ends()
 	s.log.Info("worker is connected", "session", cmp.Or(w.Id, w.Session), "resumed", w.Resumed, "dropped", len(w.Drop))
 	s.id = w.Session
+	s.startAnnouncing(w)
 	s.connected = true
 }
 

@@ -24,7 +24,8 @@ type graphCache struct {
 
 // graphInfo is what the cache knows about a graph.
 type graphInfo struct {
-	err    error         // why the graph is invalid
+	err    error // why the graph is invalid
+	name   string
 	needs  []offers.Need // the first needsMax tasks that it needs workers for
 	queues []string      // of its steps
 	open   bool          // it has an expand step without a scope
@@ -69,7 +70,7 @@ func (c *graphCache) check(graph []byte) error {
 		needs := offers.Of(g)
 		v.needs = slices.Clone(needs[:min(len(needs), needsMax)])
 		queues, open := g.Reach()
-		v.queues, v.open = queues, open != ""
+		v.name, v.queues, v.open = g.Name, queues, open != ""
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

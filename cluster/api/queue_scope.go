@@ -124,7 +124,9 @@ func (e *affectedQueues) addBatch(text string) {
 }
 
 func (e *affectedQueues) addSchedule(name string) {
-	if s, err := e.view().Schedule(e.namespace, name); err == nil {
+	if s, err := e.view().Schedule(e.namespace, name); err == nil && s.Set.GetByName() {
+		e.addAny()
+	} else if err == nil {
 		e.addGraph(s.Set.GetGraph())
 	}
 }

@@ -45,14 +45,26 @@ func (s *server) SetSchedule(
 ) (*connect.Response[apiv1.SetScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
-			set, err := s.scheduleOf(q.GetSchedule(), s.callScope(ctx))
+			schedule := q.GetSchedule()
+			if byName(schedule) {
+				w, err := s.lookUp(ctx, eng, schedule.GetNamespace(), schedule.GetWorkflow())
+				if err != nil {
+					return nil, err
+				}
+				schedule = proto.CloneOf(schedule) // the original may still be forwarded
+				schedule.Graph = w.Graph
+			}
+			set, err := s.scheduleOf(schedule, s.callScope(ctx))
 			if err != nil {
 				return nil, err
 			}
+			set.ByName = byName(q.GetSchedule())
 			existing, index, err := eng.SetSchedule(ctx, set)
 			return &apiv1.SetScheduleResponse{Existing: existing, Index: index}, err
 		})
 }
+
+func byName(s *apiv1.Schedule) bool { return len(s.GetGraph()) == 0 && s.GetWorkflow() != "" }
 
 func setScheduleTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Target {
 	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
@@ -66,6 +78,9 @@ func setScheduleTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Targ
 // setScheduleQueues adds the queues of the schedule that is replaced, and of the new one's batch.
 func setScheduleQueues(e *affectedQueues, msg proto.Message) {
 	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
+	if byName(schedule) { // a deploy may move it
+		e.addAny()
+	}
 	e.addSchedule(schedule.GetName())
 	e.addBatch(schedule.GetOptions().GetBatch())
 }

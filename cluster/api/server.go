@@ -66,6 +66,8 @@ type Config struct {
 	People *people.People
 	// Acknowledged receives the IDs of accepted submissions before the response is sent; may be nil.
 	Acknowledged func(ids []string)
+	// DropLease is cluster.Config.DropLease; may be nil.
+	DropLease func(m *fsm.Machine, task fsm.TaskRef, step string) bool
 	// Streams and Memory limit all requests together. Default: the limits of a node with ample
 	// resources.
 	Streams *capacity.Streams

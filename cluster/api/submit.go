@@ -62,6 +62,7 @@ func (s *server) submitJobs(
 	sent := make([]int, 0, len(slab)) // the index in slab of each element of jobs
 	messages := make([]submitted, len(slab))
 	caller, scope := authz.FromContext(ctx), s.callScope(ctx)
+	names := nameResolver{s: s, eng: eng}
 	var signals sync.WaitGroup
 	failed := false
 	defer func() {
@@ -72,6 +73,14 @@ func (s *server) submitJobs(
 	}()
 	for i, j := range req.GetJobs() {
 		res.Results[i] = &slab[i]
+		if j.GetWorkflow() != "" {
+			resolved, err := names.resolve(ctx, j)
+			if err != nil {
+				slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)
+				continue
+			}
+			j = resolved
+		}
 		id, job, err := s.submitOf(j, &messages[i])
 		slab[i].Id = id.String()
 		if err == nil {
@@ -82,8 +91,8 @@ func (s *server) submitJobs(
 			slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)
 			continue
 		}
-		if j.GetSignal() != nil {
-			signals.Go(func() { s.submitWithSignal(ctx, eng, j.GetSignal(), job, &slab[i]) })
+		if signal := j.GetSignal(); signal != nil {
+			signals.Go(func() { s.submitWithSignal(ctx, eng, signal, job, &slab[i]) })
 			continue
 		}
 		jobs, sent = append(jobs, job), append(sent, i)
@@ -266,7 +275,7 @@ func (s *server) submitWithWarnings(
 		if r.GetError() != nil || r.GetExisting() {
 			continue
 		}
-		if last == nil || j.GetNamespace() != last.GetNamespace() || !bytes.Equal(j.GetGraph(), last.GetGraph()) {
+		if last == nil || j.GetNamespace() != last.GetNamespace() || j.GetWorkflow() != last.GetWorkflow() || !bytes.Equal(j.GetGraph(), last.GetGraph()) {
 			last, notes = j, s.warningsFor(j)
 		}
 		r.Notes = notes
@@ -280,6 +289,10 @@ func (s *server) warningsFor(j *apiv1.Job) (notes []string) {
 		return nil
 	}
 	graph := j.GetGraph()
+	if len(graph) == 0 {
+		w, _ := withView(s, &apiv1.GetWorkflowRequest{Namespace: ns, Name: j.GetWorkflow()}, s.currentWorkflow)
+		graph = w.GetGraph()
+	}
 	if d := s.host.Machine().Declarations(); d.Any() {
 		graph = s.graphs.pinned(graph, ns, d)
 		_ = s.graphs.check(graph) // it was accepted; this caches its needs

@@ -146,7 +146,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	return w, &apiv1.Welcome{
 		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces, Journals: true,
+		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces, Journals: true, Workflows: true,
 		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence, UnstartedReports: s.supportsAtMostOnce(),
 	}, nil
 }
@@ -297,6 +297,7 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		cmds, fences = deferResults(eng, cmds, fences, &wrong)
 	}
 	w.out.Answer(wrong)
+	w.dropLeases(cmds, fences)
 	return w.out.Report(ctx, cmds, fences)
 }
 

@@ -35,7 +35,8 @@ func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *connect.
 
 // actions maps the value of a form's "do" field to its handler.
 var actions = map[string]action{
-	"task.run": runTask,
+	"task.run":     runTask,
+	"workflow.run": runWorkflow,
 	"job.cancel": on(apiv1connect.FanfoldHandler.CancelJob, func(ns, name string) *apiv1.CancelJobRequest {
 		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason}
 	}),
@@ -237,7 +238,7 @@ func (d *dashboard) back(text string) string {
 // refuse renders the reason why an action failed. It keeps the input of a form that submits a job.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
 	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: csrfToken(w, r), Namespace: r.PostForm.Get("namespace")}
-	if do := r.PostForm.Get("do"); do == "task.run" || do == "job.again" {
+	if do := r.PostForm.Get("do"); do == "task.run" || do == "job.again" || do == "workflow.run" {
 		f.Typed = r.PostForm
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

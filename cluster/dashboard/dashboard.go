@@ -119,6 +119,8 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"deadjobs", page{"Dead jobs", d.deadJobs, "dead"}},
 		{"queues", page{"Queues", d.queues, "queues"}},
 		{"queue", page{"Queue", d.queue, "queues"}},
+		{"workflows", page{"Workflows", d.workflows, "workflows"}},
+		{"workflow", page{"Workflow", d.workflow, "workflows"}},
 		{"tasktypes", page{"Tasks", d.taskTypes, "tasktypes"}},
 		{"tasktype", page{"Task type", d.taskType, "tasktypes"}},
 		{"workers", page{"Workers", d.workers, "workers"}},

@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -55,6 +56,15 @@ func (n *node) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequ
 func (n *node) ListWorkers(context.Context, *connect.Request[apiv1.ListWorkersRequest]) (*connect.Response[apiv1.ListWorkersResponse], error) {
 	return answer(&apiv1.ListWorkersResponse{Workers: []*apiv1.Worker{{Name: evil, Kinds: []*apiv1.TaskKind{{Name: evil}}, Version: evil, Stuck: 1,
 		Queues: []*apiv1.QueueSlots{{Queue: evil, Slots: 2}}, Running: []*apiv1.RunningTask{{Job: id, Task: evil, Stuck: true}}}}})
+}
+
+func (n *node) ListWorkflows(context.Context, *connect.Request[apiv1.ListWorkflowsRequest]) (*connect.Response[apiv1.ListWorkflowsResponse], error) {
+	return answer(&apiv1.ListWorkflowsResponse{Workflows: []*apiv1.Workflow{{Name: evil, Workers: 2}}})
+}
+
+func (n *node) GetWorkflow(context.Context, *connect.Request[apiv1.GetWorkflowRequest]) (*connect.Response[apiv1.GetWorkflowResponse], error) {
+	const graph = `{"v":1,"name":"w","steps":[{"name":"s","kind":"task","task":"t","input":{"op":"input"}}],"output":{"op":"step","step":"s"}}`
+	return answer(&apiv1.GetWorkflowResponse{Workflow: &apiv1.Workflow{Name: evil, Graph: []byte(graph), Example: strconv.Quote(evil)}})
 }
 
 func (n *node) ListVersions(context.Context, *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {

@@ -119,5 +119,5 @@ func runTask(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 	if err != nil {
 		return "", err
 	}
-	return newJob(ctx, api, form.Get("namespace"), graph, input)
+	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Graph: graph}, input)
 }

@@ -54,13 +54,13 @@ func (d *dashboard) schedule(ctx context.Context, q url.Values, _ *pageState) (a
 func setSchedule(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
 	s := &apiv1.Schedule{Namespace: ns, Name: name, Input: &apiv1.Value{Inline: []byte("null")}}
-	if form.Get("task") == "" {
+	if s.Workflow = form.Get("workflow"); s.Workflow == "" && form.Get("task") == "" {
 		stored, err := call(ctx, api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: ns, Name: name})
 		if err != nil {
 			return "", err
 		}
 		s = stored.GetSchedule().GetSchedule()
-	} else {
+	} else if s.Workflow == "" {
 		graph, err := oneTask(strings.TrimSpace(form.Get("task")), form.Get("queue"))
 		if err != nil {
 			return "", err

@@ -105,19 +105,18 @@ func (d *dashboard) runAgain(ctx context.Context, api apiv1connect.FanfoldHandle
 	if err != nil {
 		return "", err
 	}
-	return newJob(ctx, api, form.Get("namespace"), []byte(graph.Text), input)
+	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Graph: []byte(graph.Text)}, input)
 }
 
 // newJob submits a job, and returns the address of its page.
-func newJob(ctx context.Context, api apiv1connect.FanfoldHandler, namespace string, graph, input []byte) (string, error) {
-	res, err := call(ctx, api.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{
-		Namespace: namespace, Graph: graph, Input: &apiv1.Value{Inline: input},
-	}}})
+func newJob(ctx context.Context, api apiv1connect.FanfoldHandler, job *apiv1.Job, input []byte) (string, error) {
+	job.Input = &apiv1.Value{Inline: input}
+	res, err := call(ctx, api.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 	if err != nil {
 		return "", err
 	}
 	if refused := res.GetResults()[0].GetError(); refused != nil {
 		return "", errors.New(refused.GetMessage())
 	}
-	return address("job", "id", res.GetResults()[0].GetId(), "namespace", namespace), nil
+	return address("job", "id", res.GetResults()[0].GetId(), "namespace", job.GetNamespace()), nil
 }

@@ -410,6 +410,7 @@ type Command struct {
 	//	*Command_Note
 	//	*Command_SetNodeRemoved
 	//	*Command_DetachSessions
+	//	*Command_AnnounceWorkflows
 	//	*Command_SetDiskPause
 	//	*Command_SetNamespace
 	//	*Command_DeleteNamespace
@@ -962,6 +963,15 @@ func (x *Command) GetDetachSessions() *DetachSessions {
 	return nil
 }
 
+func (x *Command) GetAnnounceWorkflows() *AnnounceWorkflows {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_AnnounceWorkflows); ok {
+			return x.AnnounceWorkflows
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetDiskPause() *SetDiskPause {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetDiskPause); ok {
@@ -1305,8 +1315,12 @@ type Command_SetNodeRemoved struct {
 }
 
 type Command_DetachSessions struct {
-	// Sessions: 63.
+	// Sessions: 63-64.
 	DetachSessions *DetachSessions `protobuf:"bytes,63,opt,name=detach_sessions,json=detachSessions,proto3,oneof"` // a new leader, in its first entry; since version 6
+}
+
+type Command_AnnounceWorkflows struct {
+	AnnounceWorkflows *AnnounceWorkflows `protobuf:"bytes,64,opt,name=announce_workflows,json=announceWorkflows,proto3,oneof"` // a worker, once for each session; since version 7
 }
 
 type Command_SetDiskPause struct {
@@ -1471,6 +1485,8 @@ func (*Command_Note) isCommand_Kind() {}
 func (*Command_SetNodeRemoved) isCommand_Kind() {}
 
 func (*Command_DetachSessions) isCommand_Kind() {}
+
+func (*Command_AnnounceWorkflows) isCommand_Kind() {}
 
 func (*Command_SetDiskPause) isCommand_Kind() {}
 
@@ -2304,6 +2320,7 @@ type SetSchedule struct {
 	LateMs        int64                  `protobuf:"varint,17,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`               // a run that is this late counts as missed; 0 = never (with SKIP: 60,000)
 	Paused        bool                   `protobuf:"varint,18,opt,name=paused,proto3" json:"paused,omitempty"`                             // creates the schedule paused; ignored for an existing one
 	ZoneRelease   string                 `protobuf:"bytes,19,opt,name=zone_release,json=zoneRelease,proto3" json:"zone_release,omitempty"` // IANA release of zone_data; since version 2
+	ByName        bool                   `protobuf:"varint,20,opt,name=by_name,json=byName,proto3" json:"by_name,omitempty"`               // each run takes the current workflow with the name of graph; since version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2469,6 +2486,13 @@ func (x *SetSchedule) GetZoneRelease() string {
 		return x.ZoneRelease
 	}
 	return ""
+}
+
+func (x *SetSchedule) GetByName() bool {
+	if x != nil {
+		return x.ByName
+	}
+	return false
 }
 
 // SetZones updates the time zone rules of the stored schedules.
@@ -7998,11 +8022,11 @@ var File_fsmpb_command_proto protoreflect.FileDescriptor
 
 const file_fsmpb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x13fsmpb/command.proto\x12\x0efanfold.fsm.v1\x1a\x12fsmpb/unique.proto\"l\n" +
+	"\x13fsmpb/command.proto\x12\x0efanfold.fsm.v1\x1a\x13fsmpb/catalog.proto\x1a\x12fsmpb/unique.proto\"l\n" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\x9b\"\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xef\"\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -8070,7 +8094,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\fdelete_token\x188 \x01(\v2\x1b.fanfold.fsm.v1.DeleteTokenH\x00R\vdeleteToken\x12*\n" +
 	"\x04note\x189 \x01(\v2\x14.fanfold.fsm.v1.NoteH\x00R\x04note\x12J\n" +
 	"\x10set_node_removed\x18: \x01(\v2\x1e.fanfold.fsm.v1.SetNodeRemovedH\x00R\x0esetNodeRemoved\x12I\n" +
-	"\x0fdetach_sessions\x18? \x01(\v2\x1e.fanfold.fsm.v1.DetachSessionsH\x00R\x0edetachSessions\x12D\n" +
+	"\x0fdetach_sessions\x18? \x01(\v2\x1e.fanfold.fsm.v1.DetachSessionsH\x00R\x0edetachSessions\x12R\n" +
+	"\x12announce_workflows\x18@ \x01(\v2!.fanfold.fsm.v1.AnnounceWorkflowsH\x00R\x11announceWorkflows\x12D\n" +
 	"\x0eset_disk_pause\x18A \x01(\v2\x1c.fanfold.fsm.v1.SetDiskPauseH\x00R\fsetDiskPause\x12C\n" +
 	"\rset_namespace\x18= \x01(\v2\x1c.fanfold.fsm.v1.SetNamespaceH\x00R\fsetNamespace\x12L\n" +
 	"\x10delete_namespace\x18> \x01(\v2\x1f.fanfold.fsm.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x12=\n" +
@@ -8170,7 +8195,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd7\x04\n" +
 	"\vSetSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8192,7 +8217,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tjitter_ms\x18\x10 \x01(\x03R\bjitterMs\x12\x17\n" +
 	"\alate_ms\x18\x11 \x01(\x03R\x06lateMs\x12\x16\n" +
 	"\x06paused\x18\x12 \x01(\bR\x06paused\x12!\n" +
-	"\fzone_release\x18\x13 \x01(\tR\vzoneRelease\";\n" +
+	"\fzone_release\x18\x13 \x01(\tR\vzoneRelease\x12\x17\n" +
+	"\aby_name\x18\x14 \x01(\bR\x06byName\";\n" +
 	"\bSetZones\x12/\n" +
 	"\x05zones\x18\x01 \x03(\v2\x19.fanfold.fsm.v1.ZoneRulesR\x05zones\"M\n" +
 	"\tZoneRules\x12\x12\n" +
@@ -8674,113 +8700,114 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_fsmpb_command_proto_goTypes = []any{
-	(Missed)(0),              // 0: fanfold.fsm.v1.Missed
-	(Overlap)(0),             // 1: fanfold.fsm.v1.Overlap
-	(LimitScope)(0),          // 2: fanfold.fsm.v1.LimitScope
-	(LimitKind)(0),           // 3: fanfold.fsm.v1.LimitKind
-	(WebhookChange)(0),       // 4: fanfold.fsm.v1.WebhookChange
-	(*Entry)(nil),            // 5: fanfold.fsm.v1.Entry
-	(*Command)(nil),          // 6: fanfold.fsm.v1.Command
-	(*Deed)(nil),             // 7: fanfold.fsm.v1.Deed
-	(*SetNamespace)(nil),     // 8: fanfold.fsm.v1.SetNamespace
-	(*Rate)(nil),             // 9: fanfold.fsm.v1.Rate
-	(*DeleteNamespace)(nil),  // 10: fanfold.fsm.v1.DeleteNamespace
-	(*Note)(nil),             // 11: fanfold.fsm.v1.Note
-	(*Value)(nil),            // 12: fanfold.fsm.v1.Value
-	(*Blob)(nil),             // 13: fanfold.fsm.v1.Blob
-	(*SubmitJob)(nil),        // 14: fanfold.fsm.v1.SubmitJob
-	(*JobOptions)(nil),       // 15: fanfold.fsm.v1.JobOptions
-	(*SetSchedule)(nil),      // 16: fanfold.fsm.v1.SetSchedule
-	(*SetZones)(nil),         // 17: fanfold.fsm.v1.SetZones
-	(*ZoneRules)(nil),        // 18: fanfold.fsm.v1.ZoneRules
-	(*DeleteSchedule)(nil),   // 19: fanfold.fsm.v1.DeleteSchedule
-	(*PauseSchedule)(nil),    // 20: fanfold.fsm.v1.PauseSchedule
-	(*TriggerSchedule)(nil),  // 21: fanfold.fsm.v1.TriggerSchedule
-	(*BackfillSchedule)(nil), // 22: fanfold.fsm.v1.BackfillSchedule
-	(*CancelJob)(nil),        // 23: fanfold.fsm.v1.CancelJob
-	(*RetryJob)(nil),         // 24: fanfold.fsm.v1.RetryJob
-	(*PurgeJob)(nil),         // 25: fanfold.fsm.v1.PurgeJob
-	(*StartJob)(nil),         // 26: fanfold.fsm.v1.StartJob
-	(*PauseJob)(nil),         // 27: fanfold.fsm.v1.PauseJob
-	(*BindJob)(nil),          // 28: fanfold.fsm.v1.BindJob
-	(*TellJob)(nil),          // 29: fanfold.fsm.v1.TellJob
-	(*ChangeInput)(nil),      // 30: fanfold.fsm.v1.ChangeInput
-	(*SetMap)(nil),           // 31: fanfold.fsm.v1.SetMap
-	(*OpenSession)(nil),      // 32: fanfold.fsm.v1.OpenSession
-	(*Announce)(nil),         // 33: fanfold.fsm.v1.Announce
-	(*TaskDefaults)(nil),     // 34: fanfold.fsm.v1.TaskDefaults
-	(*QueueSlots)(nil),       // 35: fanfold.fsm.v1.QueueSlots
-	(*TaskKind)(nil),         // 36: fanfold.fsm.v1.TaskKind
-	(*CloseSession)(nil),     // 37: fanfold.fsm.v1.CloseSession
-	(*DrainSession)(nil),     // 38: fanfold.fsm.v1.DrainSession
-	(*SetPrefetch)(nil),      // 39: fanfold.fsm.v1.SetPrefetch
-	(*SetConnected)(nil),     // 40: fanfold.fsm.v1.SetConnected
-	(*DetachSessions)(nil),   // 41: fanfold.fsm.v1.DetachSessions
-	(*Fence)(nil),            // 42: fanfold.fsm.v1.Fence
-	(*TaskRef)(nil),          // 43: fanfold.fsm.v1.TaskRef
-	(*CompleteTask)(nil),     // 44: fanfold.fsm.v1.CompleteTask
-	(*Reply)(nil),            // 45: fanfold.fsm.v1.Reply
-	(*CompleteItems)(nil),    // 46: fanfold.fsm.v1.CompleteItems
-	(*FailTask)(nil),         // 47: fanfold.fsm.v1.FailTask
-	(*Error)(nil),            // 48: fanfold.fsm.v1.Error
-	(*ReleaseTask)(nil),      // 49: fanfold.fsm.v1.ReleaseTask
-	(*TimeOutTask)(nil),      // 50: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),     // 51: fanfold.fsm.v1.StartRedrive
-	(*DeadFilter)(nil),       // 52: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),      // 53: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),       // 54: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),         // 55: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),        // 56: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),      // 57: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),    // 58: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),     // 59: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),         // 60: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),            // 61: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),         // 62: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),      // 63: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),         // 64: fanfold.fsm.v1.SaveTask
-	(*WriteJournal)(nil),     // 65: fanfold.fsm.v1.WriteJournal
-	(*JournalRecord)(nil),    // 66: fanfold.fsm.v1.JournalRecord
-	(*JournalCut)(nil),       // 67: fanfold.fsm.v1.JournalCut
-	(*JournalCase)(nil),      // 68: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),          // 69: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),        // 70: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),          // 71: fanfold.fsm.v1.LogLine
-	(*WebhookName)(nil),      // 72: fanfold.fsm.v1.WebhookName
-	(*SetWebhook)(nil),       // 73: fanfold.fsm.v1.SetWebhook
-	(*WebhookSource)(nil),    // 74: fanfold.fsm.v1.WebhookSource
-	(*WebhookEndpoint)(nil),  // 75: fanfold.fsm.v1.WebhookEndpoint
-	(*ChangeWebhook)(nil),    // 76: fanfold.fsm.v1.ChangeWebhook
-	(*ReceiveWebhook)(nil),   // 77: fanfold.fsm.v1.ReceiveWebhook
-	(*DeliveryRef)(nil),      // 78: fanfold.fsm.v1.DeliveryRef
-	(*ReportDelivery)(nil),   // 79: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),   // 80: fanfold.fsm.v1.ReplayDelivery
-	(*PauseQueue)(nil),       // 81: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),      // 82: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),       // 83: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),     // 84: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),       // 85: fanfold.fsm.v1.PurgeQueue
-	(*SetBudget)(nil),        // 86: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),           // 87: fanfold.fsm.v1.Budget
-	(*Retention)(nil),        // 88: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),       // 89: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),       // 90: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),           // 91: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),          // 92: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),         // 93: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),      // 94: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),   // 95: fanfold.fsm.v1.SetNodeRemoved
-	nil,                      // 96: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                      // 97: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                      // 98: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                      // 99: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                      // 100: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),      // 101: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),       // 102: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),      // 103: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),      // 104: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),       // 105: fanfold.fsm.v1.PurgeBatch
-	(*Unique)(nil),           // 106: fanfold.fsm.v1.Unique
+	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
+	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
+	(LimitScope)(0),           // 2: fanfold.fsm.v1.LimitScope
+	(LimitKind)(0),            // 3: fanfold.fsm.v1.LimitKind
+	(WebhookChange)(0),        // 4: fanfold.fsm.v1.WebhookChange
+	(*Entry)(nil),             // 5: fanfold.fsm.v1.Entry
+	(*Command)(nil),           // 6: fanfold.fsm.v1.Command
+	(*Deed)(nil),              // 7: fanfold.fsm.v1.Deed
+	(*SetNamespace)(nil),      // 8: fanfold.fsm.v1.SetNamespace
+	(*Rate)(nil),              // 9: fanfold.fsm.v1.Rate
+	(*DeleteNamespace)(nil),   // 10: fanfold.fsm.v1.DeleteNamespace
+	(*Note)(nil),              // 11: fanfold.fsm.v1.Note
+	(*Value)(nil),             // 12: fanfold.fsm.v1.Value
+	(*Blob)(nil),              // 13: fanfold.fsm.v1.Blob
+	(*SubmitJob)(nil),         // 14: fanfold.fsm.v1.SubmitJob
+	(*JobOptions)(nil),        // 15: fanfold.fsm.v1.JobOptions
+	(*SetSchedule)(nil),       // 16: fanfold.fsm.v1.SetSchedule
+	(*SetZones)(nil),          // 17: fanfold.fsm.v1.SetZones
+	(*ZoneRules)(nil),         // 18: fanfold.fsm.v1.ZoneRules
+	(*DeleteSchedule)(nil),    // 19: fanfold.fsm.v1.DeleteSchedule
+	(*PauseSchedule)(nil),     // 20: fanfold.fsm.v1.PauseSchedule
+	(*TriggerSchedule)(nil),   // 21: fanfold.fsm.v1.TriggerSchedule
+	(*BackfillSchedule)(nil),  // 22: fanfold.fsm.v1.BackfillSchedule
+	(*CancelJob)(nil),         // 23: fanfold.fsm.v1.CancelJob
+	(*RetryJob)(nil),          // 24: fanfold.fsm.v1.RetryJob
+	(*PurgeJob)(nil),          // 25: fanfold.fsm.v1.PurgeJob
+	(*StartJob)(nil),          // 26: fanfold.fsm.v1.StartJob
+	(*PauseJob)(nil),          // 27: fanfold.fsm.v1.PauseJob
+	(*BindJob)(nil),           // 28: fanfold.fsm.v1.BindJob
+	(*TellJob)(nil),           // 29: fanfold.fsm.v1.TellJob
+	(*ChangeInput)(nil),       // 30: fanfold.fsm.v1.ChangeInput
+	(*SetMap)(nil),            // 31: fanfold.fsm.v1.SetMap
+	(*OpenSession)(nil),       // 32: fanfold.fsm.v1.OpenSession
+	(*Announce)(nil),          // 33: fanfold.fsm.v1.Announce
+	(*TaskDefaults)(nil),      // 34: fanfold.fsm.v1.TaskDefaults
+	(*QueueSlots)(nil),        // 35: fanfold.fsm.v1.QueueSlots
+	(*TaskKind)(nil),          // 36: fanfold.fsm.v1.TaskKind
+	(*CloseSession)(nil),      // 37: fanfold.fsm.v1.CloseSession
+	(*DrainSession)(nil),      // 38: fanfold.fsm.v1.DrainSession
+	(*SetPrefetch)(nil),       // 39: fanfold.fsm.v1.SetPrefetch
+	(*SetConnected)(nil),      // 40: fanfold.fsm.v1.SetConnected
+	(*DetachSessions)(nil),    // 41: fanfold.fsm.v1.DetachSessions
+	(*Fence)(nil),             // 42: fanfold.fsm.v1.Fence
+	(*TaskRef)(nil),           // 43: fanfold.fsm.v1.TaskRef
+	(*CompleteTask)(nil),      // 44: fanfold.fsm.v1.CompleteTask
+	(*Reply)(nil),             // 45: fanfold.fsm.v1.Reply
+	(*CompleteItems)(nil),     // 46: fanfold.fsm.v1.CompleteItems
+	(*FailTask)(nil),          // 47: fanfold.fsm.v1.FailTask
+	(*Error)(nil),             // 48: fanfold.fsm.v1.Error
+	(*ReleaseTask)(nil),       // 49: fanfold.fsm.v1.ReleaseTask
+	(*TimeOutTask)(nil),       // 50: fanfold.fsm.v1.TimeOutTask
+	(*StartRedrive)(nil),      // 51: fanfold.fsm.v1.StartRedrive
+	(*DeadFilter)(nil),        // 52: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),       // 53: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),        // 54: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),          // 55: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),         // 56: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),       // 57: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),     // 58: fanfold.fsm.v1.FinishUpgrade
+	(*SetDiskPause)(nil),      // 59: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),          // 60: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),             // 61: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),          // 62: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),       // 63: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),          // 64: fanfold.fsm.v1.SaveTask
+	(*WriteJournal)(nil),      // 65: fanfold.fsm.v1.WriteJournal
+	(*JournalRecord)(nil),     // 66: fanfold.fsm.v1.JournalRecord
+	(*JournalCut)(nil),        // 67: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),       // 68: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),           // 69: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),         // 70: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),           // 71: fanfold.fsm.v1.LogLine
+	(*WebhookName)(nil),       // 72: fanfold.fsm.v1.WebhookName
+	(*SetWebhook)(nil),        // 73: fanfold.fsm.v1.SetWebhook
+	(*WebhookSource)(nil),     // 74: fanfold.fsm.v1.WebhookSource
+	(*WebhookEndpoint)(nil),   // 75: fanfold.fsm.v1.WebhookEndpoint
+	(*ChangeWebhook)(nil),     // 76: fanfold.fsm.v1.ChangeWebhook
+	(*ReceiveWebhook)(nil),    // 77: fanfold.fsm.v1.ReceiveWebhook
+	(*DeliveryRef)(nil),       // 78: fanfold.fsm.v1.DeliveryRef
+	(*ReportDelivery)(nil),    // 79: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),    // 80: fanfold.fsm.v1.ReplayDelivery
+	(*PauseQueue)(nil),        // 81: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),       // 82: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),        // 83: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),      // 84: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),        // 85: fanfold.fsm.v1.PurgeQueue
+	(*SetBudget)(nil),         // 86: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 87: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 88: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 89: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 90: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),            // 91: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 92: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 93: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 94: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 95: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 96: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 97: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 98: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 99: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 100: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 101: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 102: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 103: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 104: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 105: fanfold.fsm.v1.PurgeBatch
+	(*AnnounceWorkflows)(nil), // 106: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 107: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -8839,97 +8866,98 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	11,  // 53: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
 	95,  // 54: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	41,  // 55: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	59,  // 56: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
-	8,   // 57: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
-	10,  // 58: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	89,  // 59: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	90,  // 60: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	92,  // 61: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	27,  // 62: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	28,  // 63: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	29,  // 64: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	30,  // 65: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	31,  // 66: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	46,  // 67: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 68: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 69: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	13,  // 70: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	12,  // 71: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	106, // 72: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	96,  // 73: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	97,  // 74: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	67,  // 75: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
-	12,  // 76: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 77: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 78: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	18,  // 79: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	67,  // 80: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	42,  // 81: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 82: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	98,  // 83: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	12,  // 84: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	35,  // 85: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	36,  // 86: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	99,  // 87: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	33,  // 88: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	34,  // 89: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 90: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	42,  // 91: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 92: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	12,  // 93: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	45,  // 94: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	48,  // 95: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	42,  // 96: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 97: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 98: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 99: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	48,  // 100: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	66,  // 101: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	42,  // 102: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 103: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 104: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 105: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	52,  // 106: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	100, // 107: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	88,  // 108: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	88,  // 109: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	88,  // 110: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	87,  // 111: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 112: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 113: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	61,  // 114: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	61,  // 115: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	42,  // 116: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 117: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 118: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 119: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	66,  // 120: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	45,  // 121: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	12,  // 122: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	68,  // 123: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	12,  // 124: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	48,  // 125: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	68,  // 126: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	70,  // 127: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	42,  // 128: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 129: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	71,  // 130: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	72,  // 131: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	74,  // 132: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	75,  // 133: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	72,  // 134: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 135: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	12,  // 136: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	78,  // 137: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	78,  // 138: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	87,  // 139: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	14,  // 140: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	91,  // 141: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	142, // [142:142] is the sub-list for method output_type
-	142, // [142:142] is the sub-list for method input_type
-	142, // [142:142] is the sub-list for extension type_name
-	142, // [142:142] is the sub-list for extension extendee
-	0,   // [0:142] is the sub-list for field type_name
+	106, // 56: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	59,  // 57: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	8,   // 58: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
+	10,  // 59: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
+	89,  // 60: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	90,  // 61: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	92,  // 62: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	27,  // 63: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	28,  // 64: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	29,  // 65: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	30,  // 66: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	31,  // 67: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	46,  // 68: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 69: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 70: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	13,  // 71: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	12,  // 72: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	107, // 73: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	96,  // 74: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	97,  // 75: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	67,  // 76: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	12,  // 77: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 78: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 79: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	18,  // 80: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	67,  // 81: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	42,  // 82: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 83: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	98,  // 84: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	12,  // 85: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	35,  // 86: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	36,  // 87: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	99,  // 88: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	33,  // 89: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	34,  // 90: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 91: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	42,  // 92: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 93: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	12,  // 94: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	45,  // 95: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	48,  // 96: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	42,  // 97: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 98: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 99: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 100: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	48,  // 101: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	66,  // 102: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	42,  // 103: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 104: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 105: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 106: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 107: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	100, // 108: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	88,  // 109: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	88,  // 110: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	88,  // 111: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	87,  // 112: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 113: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 114: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	61,  // 115: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	61,  // 116: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	42,  // 117: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 118: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 119: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 120: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	66,  // 121: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	45,  // 122: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	12,  // 123: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	68,  // 124: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	12,  // 125: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	48,  // 126: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	68,  // 127: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	70,  // 128: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	42,  // 129: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 130: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	71,  // 131: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	72,  // 132: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	74,  // 133: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	75,  // 134: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	72,  // 135: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 136: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	12,  // 137: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	78,  // 138: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	78,  // 139: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	87,  // 140: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	14,  // 141: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	91,  // 142: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	143, // [143:143] is the sub-list for method output_type
+	143, // [143:143] is the sub-list for method input_type
+	143, // [143:143] is the sub-list for extension type_name
+	143, // [143:143] is the sub-list for extension extendee
+	0,   // [0:143] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -8937,6 +8965,7 @@ func file_fsmpb_command_proto_init() {
 	if File_fsmpb_command_proto != nil {
 		return
 	}
+	file_fsmpb_catalog_proto_init()
 	file_fsmpb_unique_proto_init()
 	file_fsmpb_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*Command_SubmitJob)(nil),
@@ -8994,6 +9023,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_Note)(nil),
 		(*Command_SetNodeRemoved)(nil),
 		(*Command_DetachSessions)(nil),
+		(*Command_AnnounceWorkflows)(nil),
 		(*Command_SetDiskPause)(nil),
 		(*Command_SetNamespace)(nil),
 		(*Command_DeleteNamespace)(nil),

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -173,6 +174,7 @@ func (t Tx) deleteSome(n *namespace) {
 		if deleted < deletesPerEntry {
 			deleted += webhooks.In(t.Tx).RemoveSome(n.name, deletesPerEntry-deleted)
 		}
+		deleted += catalog.RemoveSome(t.Core(), n.name, deletesPerEntry-deleted)
 		n.found = n.found || deleted > 0
 		if deleted < deletesPerEntry {
 			n.stage, n.cursor = stageJobs, [16]byte{}

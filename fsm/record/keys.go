@@ -87,6 +87,11 @@ import "encoding/binary"
 //	48 h <kind u32> <ref>                  durable function that is held
 //	48 w <kind u32> <ref>                  durable function that waits in First, and has other signals
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
+//	51 d <namespace> 00 <name> 00 <task u8> <^seq u64>   registered workflow, as one release defines it
+//	51 o <namespace> 00 <name>             last definition of a workflow that no worker has now
+//	51 r <namespace> 00 <release>          release: its workflows' names, and how many sessions have it
+//	51 s <session u64>                     the release of a session
+//	51 u <namespace> 00                    size of a namespace's definitions
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
 //	30 <hash>                              webhook receipt: a message that has become a job
@@ -151,7 +156,8 @@ const (
 	TagKeyQueue  = 0x47
 	TagOffer     = 0x48
 
-	TagBound = 0x50
+	TagBound   = 0x50
+	TagCatalog = 0x51
 
 	TagIncidents = 0x5f
 )

@@ -32,6 +32,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	s.createdMS, s.updatedMS = t.Now, t.Now
+	s.byName = c.ByName && t.Since(meta.VersionCatalog)
 	old := t.schedule(s.namespace, s.name)
 	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
 		return txn.Reject(refusal.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)

@@ -51,6 +51,7 @@ type schedule struct {
 	zoneData        []byte
 	graph           []byte
 	workflow        string // the graph's name
+	byName          bool   // runs take that name's current graph, and this one only if the catalog has none
 	input           []byte
 	retainMS        int64
 	options         []byte

@@ -32,8 +32,11 @@ func (s *schedule) encode() []byte {
 	e.Int(s.endMS)
 	e.Int(s.jitterMS)
 	e.Int(s.lateMS)
-	if s.aheadMS != 0 {
+	if s.aheadMS != 0 || s.byName {
 		e.Int(s.aheadMS)
+	}
+	if s.byName {
+		e.Bool(true)
 	}
 	return e
 }
@@ -59,6 +62,7 @@ func decodeSchedule(namespace, name string, b []byte) *schedule {
 	if len(d.B) > 0 {
 		s.aheadMS = d.Int()
 	}
+	s.byName = len(d.B) > 0 && d.Bool()
 	d.End()
 	if err := s.derive(); err != nil {
 		panic(record.Fault{Err: fmt.Errorf("fsm: schedule %s/%s: %w", namespace, name, err)})

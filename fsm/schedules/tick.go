@@ -3,8 +3,10 @@ package schedules
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/catalog"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
@@ -163,9 +165,15 @@ func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outco
 	if j := t.Job(id); j != nil {
 		answer.State = j.State
 	} else {
+		graph, options := s.graph, s.jobOptions(s.toWall(t.Clock(), at))
+		if s.byName {
+			if current, defaults := catalog.Current(t.Core(), s.namespace, s.workflow); current != nil {
+				graph, options = current, slices.Concat(defaults, options) // the later fields win
+			}
+		}
 		answer = submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
-			Job: id[:], Namespace: s.namespace, Graph: s.graph, Input: &fsmpb.Value{Inline: s.input},
-			RetainMs: s.retainMS, Options: s.jobOptions(s.toWall(t.Clock(), at)),
+			Job: id[:], Namespace: s.namespace, Graph: graph, Input: &fsmpb.Value{Inline: s.input},
+			RetainMs: s.retainMS, Options: options,
 		}, txn.FromCaller) // quotas and drained queues apply to scheduled jobs too
 	}
 	k := tick{tick: at, at: t.Now, outcome: outcome, job: answer.Job}

@@ -78,6 +78,9 @@ func (p *program) newPlanner(ctx context.Context, in sourceSpec, dir string) (*p
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
 	in.Inputs = in.inputs()
+	if err := inferFormats(in.Inputs, p.input); err != nil {
+		return nil, err
+	}
 	if p.kind == kindJoin { // odd paths are on the left; see joiner
 		slices.SortStableFunc(in.Inputs, func(a, b Input) int { return b.Side%2 - a.Side%2 })
 	}

@@ -19,6 +19,7 @@ const resultWaitMaxMS = 30_000
 
 type submitRequest struct {
 	Task        string          `json:"task"`
+	Workflow    string          `json:"workflow"`
 	Input       json.RawMessage `json:"input"`
 	Namespace   string          `json:"namespace"`
 	Key         string          `json:"key"`
@@ -50,8 +51,14 @@ func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse
 	return &submitResponse{r.Id, r.Existing, r.Notes}, nil
 }
 
-// submitWith submits a task, together with a signal unless that is nil.
-func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv1.JobSignal) (*apiv1.SubmitResult, error) {
+// graph returns the graph of a task, or nil for a workflow, whose graph the cluster has.
+func (q *submitRequest) graph() ([]byte, error) {
+	if q.Workflow != "" {
+		if q.Task != "" || q.Queue != "" || q.TimeoutMS != 0 || q.MaxAttempts != 0 || q.AtMostOnce {
+			return nil, invalid("workflow cannot be combined with task, queue, timeoutMs, maxAttempts or atMostOnce")
+		}
+		return nil, nil
+	}
 	if !dag.ValidName(q.Task) {
 		return nil, invalid("task must be a name of 1 to 255 letters, digits and ._/-")
 	}
@@ -62,12 +69,21 @@ func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv
 	if err != nil {
 		return nil, invalid("%.1000v", wording.Error(err))
 	}
+	return dag.Encode(graph), nil
+}
+
+// submitWith submits a job, together with a signal unless that is nil.
+func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv1.JobSignal) (*apiv1.SubmitResult, error) {
+	graph, err := q.graph()
+	if err != nil {
+		return nil, err
+	}
 	input, err := h.value(ctx, q.Namespace, q.Input, false)
 	if err != nil {
 		return nil, err
 	}
-	job := &apiv1.Job{Namespace: q.Namespace, Graph: dag.Encode(graph), Input: input, Key: q.Key, Options: &apiv1.JobOptions{StartInMs: q.DelayMS}}
-	job.Signal = signal
+	job := &apiv1.Job{Namespace: q.Namespace, Graph: graph, Input: input, Key: q.Key, Options: &apiv1.JobOptions{StartInMs: q.DelayMS}}
+	job.Workflow, job.Signal = q.Workflow, signal
 	if u := q.Unique; u != nil {
 		job.Options.Unique = &apiv1.Unique{Key: u.Key, OnConflict: u.OnConflict, SharedScope: u.SharedScope}
 	}

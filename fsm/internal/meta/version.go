@@ -100,6 +100,8 @@ const (
 
 	VersionHolds          = Version7 // strict functions, held jobs, and the operations and fields that came with them
 	VersionRerunFromEntry = Version7 // a retry or fork may start from a journal entry
+
+	VersionCatalog = Version7 // AnnounceWorkflows and SetSchedule.by_name
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

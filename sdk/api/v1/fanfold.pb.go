@@ -3932,6 +3932,7 @@ type Welcome struct {
 	MarksOverlap     bool     `protobuf:"varint,21,opt,name=marks_overlap,json=marksOverlap,proto3" json:"marks_overlap,omitempty"`             // the cluster sets Assignment.may_overlap wherever it applies
 	Journals         bool     `protobuf:"varint,22,opt,name=journals,proto3" json:"journals,omitempty"`                                         // the node understands WorkRequest.journal_writes
 	UnstartedReports bool     `protobuf:"varint,23,opt,name=unstarted_reports,json=unstartedReports,proto3" json:"unstarted_reports,omitempty"` // the cluster supports Report.unstarted and WorkRequest.unstarted
+	Workflows        bool     `protobuf:"varint,24,opt,name=workflows,proto3" json:"workflows,omitempty"`                                       // the node has AnnounceWorkflows
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4032,6 +4033,13 @@ func (x *Welcome) GetJournals() bool {
 func (x *Welcome) GetUnstartedReports() bool {
 	if x != nil {
 		return x.UnstartedReports
+	}
+	return false
+}
+
+func (x *Welcome) GetWorkflows() bool {
+	if x != nil {
+		return x.Workflows
 	}
 	return false
 }
@@ -6952,7 +6960,7 @@ var File_v1_fanfold_proto protoreflect.FileDescriptor
 const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/fanfold.proto\x12\n" +
-	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/journal.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/schedules.proto\"8\n" +
+	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/journal.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/workflows.proto\x1a\x12v1/schedules.proto\"8\n" +
 	"\x11SubmitJobsRequest\x12#\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0f.fanfold.v1.JobR\x04jobs\"^\n" +
 	"\x12SubmitJobsResponse\x122\n" +
@@ -7299,7 +7307,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
 	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x12'\n" +
-	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\"\xc1\x02\n" +
+	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\"\xdf\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
 	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
@@ -7310,7 +7318,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\x12#\n" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
-	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\"\xc3\x06\n" +
+	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xc3\x06\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -7599,7 +7608,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xfc<\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x84?\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -7624,7 +7633,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aForkJob\x12\x1a.fanfold.v1.ForkJobRequest\x1a\x1b.fanfold.v1.ForkJobResponse\x12Q\n" +
 	"\fPreviewRerun\x12\x1f.fanfold.v1.PreviewRerunRequest\x1a .fanfold.v1.PreviewRerunResponse\x12B\n" +
 	"\aBindJob\x12\x1a.fanfold.v1.BindJobRequest\x1a\x1b.fanfold.v1.BindJobResponse\x12E\n" +
-	"\bRollJobs\x12\x1b.fanfold.v1.RollJobsRequest\x1a\x1c.fanfold.v1.RollJobsResponse\x12Q\n" +
+	"\bRollJobs\x12\x1b.fanfold.v1.RollJobsRequest\x1a\x1c.fanfold.v1.RollJobsResponse\x12`\n" +
+	"\x11AnnounceWorkflows\x12$.fanfold.v1.AnnounceWorkflowsRequest\x1a%.fanfold.v1.AnnounceWorkflowsResponse\x12T\n" +
+	"\rListWorkflows\x12 .fanfold.v1.ListWorkflowsRequest\x1a!.fanfold.v1.ListWorkflowsResponse\x12N\n" +
+	"\vGetWorkflow\x12\x1e.fanfold.v1.GetWorkflowRequest\x1a\x1f.fanfold.v1.GetWorkflowResponse\x12Q\n" +
 	"\fListVersions\x12\x1f.fanfold.v1.ListVersionsRequest\x1a .fanfold.v1.ListVersionsResponse\x12?\n" +
 	"\x06SetMap\x12\x19.fanfold.v1.SetMapRequest\x1a\x1a.fanfold.v1.SetMapResponse\x12K\n" +
 	"\n" +
@@ -7845,140 +7857,146 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*PreviewRerunRequest)(nil),        // 110: fanfold.v1.PreviewRerunRequest
 	(*BindJobRequest)(nil),             // 111: fanfold.v1.BindJobRequest
 	(*RollJobsRequest)(nil),            // 112: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 113: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 114: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 115: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 116: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 117: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 118: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 119: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 120: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 121: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 122: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 123: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 124: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 125: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 126: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 127: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 128: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 129: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 130: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 131: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 132: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 133: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 134: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 135: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 136: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 137: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 138: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 139: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 140: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 141: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 142: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 143: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 144: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 145: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 146: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 147: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 148: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 149: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 150: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 151: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 152: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 153: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 154: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 155: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 156: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 157: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 158: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 159: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 160: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 161: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 162: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 163: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 164: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 165: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 166: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 167: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 168: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 169: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 170: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 171: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 172: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 173: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 174: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 175: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 176: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 177: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 178: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 179: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 180: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 181: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 182: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 183: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 184: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 185: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 186: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 187: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 188: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 189: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 190: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 191: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 192: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 193: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 194: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 195: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 196: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 197: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 198: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 199: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 200: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 201: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 202: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 203: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 204: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 205: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 206: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 207: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 208: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 209: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 210: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 211: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 212: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 213: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 214: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 215: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 216: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 217: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 218: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 219: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 220: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 221: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 222: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 223: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 224: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 225: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 226: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 227: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 228: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 229: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 230: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 231: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 232: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 233: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 234: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 235: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 236: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 237: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 238: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 239: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 240: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 241: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 242: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 243: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 244: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 245: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 246: fanfold.v1.DeleteNamespaceResponse
+	(*AnnounceWorkflowsRequest)(nil),   // 113: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 114: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 115: fanfold.v1.GetWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 116: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 117: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 118: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 119: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 120: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 121: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 122: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 123: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 124: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 125: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 126: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 127: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 128: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 129: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 130: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 131: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 132: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 133: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 134: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 135: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 136: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 137: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 138: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 139: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 140: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 141: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 142: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 143: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 144: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 145: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 146: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 147: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 148: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 149: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 150: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 151: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 152: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 153: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 154: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 155: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 156: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 157: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 158: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 159: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 160: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 166: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 167: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 168: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 169: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 170: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 171: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 172: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 173: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 174: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 175: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 176: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 177: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 178: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 179: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 180: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 181: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 182: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 183: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 184: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 185: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 186: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 187: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 188: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 189: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 190: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 191: fanfold.v1.GetWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 192: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 193: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 194: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 195: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 196: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 197: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 198: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 199: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 200: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 201: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 202: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 203: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 204: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 205: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 206: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 207: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 208: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 209: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 210: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 211: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 212: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 213: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 214: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 215: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 216: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 217: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 218: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 219: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 220: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 221: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 222: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 223: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 224: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 225: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 226: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 227: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 228: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 229: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 230: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 231: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 232: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 233: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 234: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 235: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 236: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 237: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 238: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 239: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 240: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 241: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 242: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 243: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 244: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 245: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 246: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 247: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 248: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 249: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 250: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 251: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 252: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	84,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -8103,186 +8121,192 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	110, // 119: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
 	111, // 120: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
 	112, // 121: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	113, // 122: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	114, // 123: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	115, // 124: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 125: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	116, // 126: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	28,  // 127: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	30,  // 128: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	32,  // 129: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	35,  // 130: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	36,  // 131: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	37,  // 132: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 133: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	52,  // 134: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	55,  // 135: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	57,  // 136: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	66,  // 137: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	68,  // 138: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	70,  // 139: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	72,  // 140: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	74,  // 141: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	76,  // 142: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	117, // 143: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	118, // 144: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	119, // 145: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	120, // 146: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	121, // 147: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	122, // 148: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	123, // 149: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	124, // 150: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	125, // 151: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	126, // 152: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	127, // 153: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	128, // 154: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	129, // 155: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	130, // 156: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	131, // 157: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	132, // 158: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	133, // 159: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	134, // 160: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	135, // 161: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	136, // 162: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	137, // 163: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	138, // 164: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	139, // 165: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	140, // 166: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	141, // 167: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	142, // 168: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	143, // 169: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	144, // 170: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	145, // 171: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	146, // 172: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	147, // 173: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	148, // 174: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	149, // 175: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	150, // 176: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	151, // 177: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	152, // 178: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	153, // 179: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	154, // 180: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	155, // 181: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	156, // 182: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	157, // 183: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	158, // 184: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	159, // 185: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	160, // 186: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	161, // 187: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	162, // 188: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	163, // 189: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	164, // 190: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	165, // 191: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	166, // 192: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	167, // 193: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	168, // 194: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	169, // 195: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	170, // 196: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	171, // 197: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	172, // 198: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	173, // 199: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 200: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 201: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 202: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 203: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 204: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	174, // 205: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	175, // 206: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	176, // 207: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	177, // 208: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	18,  // 209: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	21,  // 210: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	23,  // 211: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	25,  // 212: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	178, // 213: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	27,  // 214: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	179, // 215: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	180, // 216: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	181, // 217: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	182, // 218: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	183, // 219: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	184, // 220: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	185, // 221: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	186, // 222: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	187, // 223: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	188, // 224: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 225: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	189, // 226: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	29,  // 227: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	31,  // 228: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	33,  // 229: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	44,  // 230: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	44,  // 231: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	44,  // 232: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 233: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	53,  // 234: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	56,  // 235: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	60,  // 236: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	67,  // 237: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	69,  // 238: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	71,  // 239: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	73,  // 240: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	75,  // 241: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	77,  // 242: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	190, // 243: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	191, // 244: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	192, // 245: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	193, // 246: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	194, // 247: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	195, // 248: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	196, // 249: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	197, // 250: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	198, // 251: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	199, // 252: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	200, // 253: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	201, // 254: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	202, // 255: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	203, // 256: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	204, // 257: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	205, // 258: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	206, // 259: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	207, // 260: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	208, // 261: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	209, // 262: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	210, // 263: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	211, // 264: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	212, // 265: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	213, // 266: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	214, // 267: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	215, // 268: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	216, // 269: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	217, // 270: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	218, // 271: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	219, // 272: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	220, // 273: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	221, // 274: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	222, // 275: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	223, // 276: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	224, // 277: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	225, // 278: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	226, // 279: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	227, // 280: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	228, // 281: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	229, // 282: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	230, // 283: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	231, // 284: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	232, // 285: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	233, // 286: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	234, // 287: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	235, // 288: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	236, // 289: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	237, // 290: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	238, // 291: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	239, // 292: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	240, // 293: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	241, // 294: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	242, // 295: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	243, // 296: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	244, // 297: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	245, // 298: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	246, // 299: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	200, // [200:300] is the sub-list for method output_type
-	100, // [100:200] is the sub-list for method input_type
+	113, // 122: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	114, // 123: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	115, // 124: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	116, // 125: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	117, // 126: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	118, // 127: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 128: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	119, // 129: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	28,  // 130: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	30,  // 131: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	32,  // 132: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	35,  // 133: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	36,  // 134: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	37,  // 135: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 136: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	52,  // 137: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	55,  // 138: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	57,  // 139: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	66,  // 140: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	68,  // 141: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	70,  // 142: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	72,  // 143: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	74,  // 144: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	76,  // 145: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	120, // 146: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	121, // 147: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	122, // 148: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	123, // 149: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	124, // 150: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	125, // 151: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	126, // 152: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	127, // 153: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	128, // 154: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	129, // 155: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	130, // 156: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	131, // 157: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	132, // 158: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	133, // 159: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	134, // 160: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	135, // 161: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	136, // 162: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	137, // 163: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	138, // 164: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	139, // 165: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	140, // 166: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	141, // 167: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	142, // 168: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	143, // 169: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	144, // 170: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	145, // 171: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	146, // 172: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	147, // 173: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	148, // 174: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	149, // 175: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	150, // 176: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	151, // 177: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	152, // 178: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	153, // 179: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	154, // 180: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	155, // 181: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	156, // 182: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	157, // 183: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	158, // 184: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	159, // 185: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	160, // 186: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	161, // 187: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	162, // 188: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	163, // 189: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	164, // 190: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	165, // 191: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	166, // 192: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	167, // 193: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	168, // 194: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	169, // 195: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	170, // 196: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	171, // 197: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	172, // 198: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	173, // 199: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	174, // 200: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	175, // 201: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	176, // 202: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 203: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 204: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 205: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 206: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 207: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	177, // 208: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	178, // 209: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	179, // 210: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	180, // 211: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	18,  // 212: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	21,  // 213: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	23,  // 214: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	25,  // 215: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	181, // 216: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	27,  // 217: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	182, // 218: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	183, // 219: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	184, // 220: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	185, // 221: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	186, // 222: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	187, // 223: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	188, // 224: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	189, // 225: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	190, // 226: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	191, // 227: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	192, // 228: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	193, // 229: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	194, // 230: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 231: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	195, // 232: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	29,  // 233: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	31,  // 234: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	33,  // 235: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	44,  // 236: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	44,  // 237: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	44,  // 238: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 239: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	53,  // 240: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	56,  // 241: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	60,  // 242: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	67,  // 243: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	69,  // 244: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	71,  // 245: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	73,  // 246: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	75,  // 247: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	77,  // 248: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	196, // 249: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	197, // 250: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	198, // 251: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	199, // 252: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	200, // 253: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	201, // 254: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	202, // 255: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	203, // 256: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	204, // 257: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	205, // 258: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	206, // 259: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	207, // 260: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	208, // 261: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	209, // 262: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	210, // 263: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	211, // 264: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	212, // 265: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	213, // 266: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	214, // 267: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	215, // 268: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	216, // 269: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	217, // 270: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	218, // 271: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	219, // 272: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	220, // 273: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	221, // 274: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	222, // 275: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	223, // 276: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	224, // 277: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	225, // 278: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	226, // 279: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	227, // 280: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	228, // 281: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	229, // 282: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	230, // 283: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	231, // 284: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	232, // 285: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	233, // 286: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	234, // 287: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	235, // 288: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	236, // 289: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	237, // 290: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	238, // 291: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	239, // 292: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	240, // 293: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	241, // 294: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	242, // 295: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	243, // 296: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	244, // 297: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	245, // 298: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	246, // 299: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	247, // 300: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	248, // 301: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	249, // 302: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	250, // 303: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	251, // 304: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	252, // 305: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	203, // [203:306] is the sub-list for method output_type
+	100, // [100:203] is the sub-list for method input_type
 	100, // [100:100] is the sub-list for extension type_name
 	100, // [100:100] is the sub-list for extension extendee
 	0,   // [0:100] is the sub-list for field type_name
@@ -8307,6 +8331,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_tokens_proto_init()
 	file_v1_versions_proto_init()
 	file_v1_webhooks_proto_init()
+	file_v1_workflows_proto_init()
 	file_v1_schedules_proto_init()
 	file_v1_fanfold_proto_msgTypes[32].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),

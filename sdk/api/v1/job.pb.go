@@ -272,7 +272,10 @@ type Job struct {
 	Signal *JobSignal `protobuf:"bytes,9,opt,name=signal,proto3" json:"signal,omitempty"`
 	// The same graph with the Go types of its values (dag.As). From cluster version 6 it replaces
 	// graph; an older cluster ignores it.
-	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"`
+	TypedGraph []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"`
+	// The name of a registered workflow or task, whose current definition supplies the graph if that is
+	// empty, and the defaults of options. From cluster version 7.
+	Workflow      string `protobuf:"bytes,21,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +378,13 @@ func (x *Job) GetTypedGraph() []byte {
 		return x.TypedGraph
 	}
 	return nil
+}
+
+func (x *Job) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
 }
 
 // JobSignal is a signal that is sent with a submission.
@@ -715,7 +725,7 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"\xc7\x02\n" +
+	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"\xe3\x02\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -727,7 +737,8 @@ const file_v1_job_proto_rawDesc = "" +
 	"\aoptions\x18\b \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12-\n" +
 	"\x06signal\x18\t \x01(\v2\x15.fanfold.v1.JobSignalR\x06signal\x12\x1f\n" +
 	"\vtyped_graph\x18\x14 \x01(\fR\n" +
-	"typedGraph\"q\n" +
+	"typedGraph\x12\x1a\n" +
+	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"q\n" +
 	"\tJobSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +

@@ -51,6 +51,7 @@ type Schedule struct {
 	LateMs        int64  `protobuf:"varint,16,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`
 	Paused        bool   `protobuf:"varint,17,opt,name=paused,proto3" json:"paused,omitempty"`                          // SetSchedule: create the schedule paused; ignored if it exists
 	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"` // SetSchedule: as in Job
+	Workflow      string `protobuf:"bytes,21,opt,name=workflow,proto3" json:"workflow,omitempty"`                       // if graph is empty: each run starts this workflow, as in Job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -209,6 +210,13 @@ func (x *Schedule) GetTypedGraph() []byte {
 		return x.TypedGraph
 	}
 	return nil
+}
+
+func (x *Schedule) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
 }
 
 type ScheduleStatus struct {
@@ -1653,7 +1661,7 @@ var File_v1_schedules_proto protoreflect.FileDescriptor
 const file_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"\x12v1/schedules.proto\x12\n" +
-	"fanfold.v1\x1a\fv1/job.proto\"\xff\x03\n" +
+	"fanfold.v1\x1a\fv1/job.proto\"\x9b\x04\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1675,7 +1683,8 @@ const file_v1_schedules_proto_rawDesc = "" +
 	"\alate_ms\x18\x10 \x01(\x03R\x06lateMs\x12\x16\n" +
 	"\x06paused\x18\x11 \x01(\bR\x06paused\x12\x1f\n" +
 	"\vtyped_graph\x18\x14 \x01(\fR\n" +
-	"typedGraph\"\xb7\x04\n" +
+	"typedGraph\x12\x1a\n" +
+	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"\xb7\x04\n" +
 	"\x0eScheduleStatus\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.fanfold.v1.ScheduleR\bschedule\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x1d\n" +

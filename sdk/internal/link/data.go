@@ -4,12 +4,15 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"reflect"
 )
 
 // Package data sets these, if the program imports it.
 var (
 	// SummarizeInputs describes the local files that a job's input names, or returns "".
 	SummarizeInputs func(ctx context.Context, input any) string
+	// ExampleOf returns an example input for a type of that package, or "".
+	ExampleOf func(reflect.Type) string
 	// CheckResult logs the warnings about a job that an *sdk.Client has awaited. result points to its
 	// result, and summarized reports that the job may have a summary.
 	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool)

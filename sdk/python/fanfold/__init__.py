@@ -44,6 +44,7 @@ from ._graph import Workflow
 from ._hooks import Hooks
 from ._job import Activity, Job, JobStatus, StepStatus
 from ._queues import Limit, QueueStatus
+from ._registered import Registered
 from ._retry import Retry
 from ._schedules import ScheduleStatus
 from ._step import Condition, Step
@@ -92,6 +93,7 @@ __all__ = [
     "Permanent",
     "QueueDraining",
     "QueueStatus",
+    "Registered",
     "Request",
     "Retry",
     "RetryAfter",

@@ -14,6 +14,7 @@ from ._errors import JobError
 from ._failures import is_verdict
 from ._graph import Workflow
 from ._job import Job, JobStatus, T
+from ._registered import Registered
 from ._results import inline_result, wait_over
 from ._submission import Unit
 from ._task import HasTask, In, Out, Task
@@ -98,7 +99,7 @@ class AsyncClient:
     async def submit(self, unit: Task[In, Out], value: In, **options: Any) -> AsyncJob[Out]: ...
     @overload
     async def submit(
-        self, unit: str | Workflow | HasTask, value: Any = None, **options: Any
+        self, unit: str | Workflow | Registered | HasTask, value: Any = None, **options: Any
     ) -> AsyncJob[Any]: ...
     async def submit(self, unit: Unit, value: Any = None, **options: Any) -> AsyncJob[Any]:
         return AsyncJob(await asyncio.to_thread(lambda: self.sync.submit(unit, value, **options)))

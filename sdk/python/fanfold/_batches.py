@@ -9,9 +9,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from ._errors import WaitOver
-from ._graph import graph_of
+from ._graph import Workflow, graph_of
 from ._job import Job
 from ._submission import Unit
+from ._task import AnyTask
 from ._values import Span, base, document, instant, millis, new_id
 
 if TYPE_CHECKING:
@@ -100,9 +101,9 @@ class Batches:
         self,
         name: str = "",
         *,
-        on_success: Unit | None = None,
-        on_complete: Unit | None = None,
-        on_death: Unit | None = None,
+        on_success: AnyTask | Workflow | None = None,
+        on_complete: AnyTask | Workflow | None = None,
+        on_death: AnyTask | Workflow | None = None,
         data: Any = None,
         expires: datetime | None = None,
         retain: Span = 0,

@@ -17,13 +17,14 @@ from ._bulk import rejection, submit_all
 from ._certs import target
 from ._dead import DeadLetters
 from ._errors import Error, Invalid, refusal
-from ._graph import Workflow, graph_of
+from ._graph import Workflow
 from ._job import Job, JobStatus, status_of
 from ._namespace import in_namespace
 from ._queues import Limits, Queues
+from ._registered import Registered
 from ._results import wait_for_result
 from ._schedules import Schedules
-from ._submission import Decoder, Unit, decoder_of, input_of, job_message
+from ._submission import Decoder, Graph, Unit, decoder_of, graph_or_name, input_of, job_message
 from ._task import HasTask, In, Out, Task
 from ._values import INLINE_MAX, Span, base, document, instant, millis, name, new_id, value_of
 from ._wire import Nodes
@@ -91,7 +92,7 @@ class Client:
     def submit(self, unit: Task[In, Out], value: In, **options: Any) -> Job[Out]: ...
     @overload
     def submit(
-        self, unit: str | Workflow | HasTask, value: Any = None, **options: Any
+        self, unit: str | Workflow | Registered | HasTask, value: Any = None, **options: Any
     ) -> Job[Any]: ...
     def submit(self, unit: Unit, value: Any = None, **options: Any) -> Job[Any]:
         """Submits a task, a task's name or a workflow. It returns once the job is durable.
@@ -111,18 +112,25 @@ class Client:
         version: the worker version to pin the job to
         signal: a (name, value) pair for this job, or for the job that holds its unique key
         """
-        return self._submit(graph_of(unit), input_of(unit, value), options, decoder_of(unit))
+        return self._submit(graph_or_name(unit), input_of(unit, value), options, decoder_of(unit))
 
     def submit_many(self, unit: Unit, values: Iterable[Any], **options: Any) -> list[Job[Any]]:
         """Submits a job for each value. If it fails, the error's `bulk` lists the created jobs."""
         for option in ("id", "key"):
             if option in options:
                 raise Invalid(f"{option} applies only to a single job: submit each job separately")
-        graph, decode = graph_of(unit), decoder_of(unit)
+        graph, decode = graph_or_name(unit), decoder_of(unit)
         jobs = (self._job(graph, input_of(unit, value), options) for value in values)
         return [
             Job(self, r["id"], r.get("existing", False), decode)
             for r in submit_all(jobs, self._send)
+        ]
+
+    def workflows(self) -> list[Registered]:
+        """What workers have registered, by name."""
+        return [
+            Registered(w["name"], w.get("task", False), w.get("workers", 0))
+            for w in self._read("ListWorkflows", {}).get("workflows", [])
         ]
 
     def job(self, job_id: str) -> Job[Any]:
@@ -273,7 +281,7 @@ class Client:
                 return
 
     def _submit(
-        self, graph: bytes, doc: Any, options: Mapping[str, Any], decode: Decoder | None
+        self, graph: Graph, doc: Any, options: Mapping[str, Any], decode: Decoder | None
     ) -> Job[Any]:
         (result,) = self._send([self._job(graph, doc, options)[0]])
         if "error" in result:
@@ -281,7 +289,7 @@ class Client:
         return Job(self, result["id"], result.get("existing", False), decode)
 
     def _job(
-        self, graph: bytes, doc: Any, options: Mapping[str, Any]
+        self, graph: Graph, doc: Any, options: Mapping[str, Any]
     ) -> tuple[dict[str, Any], int]:
         """A Job message and its size."""
         job = job_message(graph, options)

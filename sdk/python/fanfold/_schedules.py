@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
-from ._graph import graph_of
 from ._job import Job
-from ._submission import Unit, input_of, job_options
+from ._submission import Unit, graph_field, graph_or_name, input_of, job_options
 from ._values import Span, base, document, instant, millis, moment, new_id
 
 if TYPE_CHECKING:
@@ -73,7 +72,7 @@ class Schedules:
         """
         schedule = {
             "name": name,
-            "graph": base(graph_of(unit)),
+            **graph_field(graph_or_name(unit)),
             "input": {"inline": base(document(input_of(unit, value), "the input"))},
             "cron": cron,
             "every_ms": millis(every, "every"),

@@ -9,11 +9,14 @@ from typing import Any, Literal
 
 from ._convert import convert
 from ._errors import Invalid
-from ._graph import Workflow
+from ._graph import Workflow, graph_of
+from ._registered import Registered
 from ._task import AnyTask, as_task
 from ._values import Span, base, count, document, instant, millis, new_id, text
 
-Unit = AnyTask | Workflow
+Unit = AnyTask | Workflow | Registered
+Graph = bytes | Registered
+_UNTYPED = (str, Workflow, Registered)
 Decoder = Callable[[Any], Any]
 
 
@@ -77,18 +80,27 @@ class KeepLatest:
 
 def input_of(unit: Unit, value: Any) -> Any:
     """Checks and converts the input of an @app.task. Any other input is JSON as it is."""
-    parameters = None if isinstance(unit, (str, Workflow)) else as_task(unit)._parameters
+    parameters = None if isinstance(unit, _UNTYPED) else as_task(unit)._parameters
     return parameters.encode_value(value) if parameters else value
 
 
 def decoder_of(unit: Unit) -> Decoder | None:
-    parameters = None if isinstance(unit, (str, Workflow)) else as_task(unit)._parameters
+    parameters = None if isinstance(unit, _UNTYPED) else as_task(unit)._parameters
     if parameters is None:
         return None
     return lambda doc: convert(f"{parameters._task}: the result", parameters.result.decode, doc)
 
 
-def job_message(graph: bytes, options: Mapping[str, Any]) -> dict[str, Any]:
+def graph_or_name(unit: Unit) -> Graph:
+    return unit if isinstance(unit, Registered) else graph_of(unit)
+
+
+def graph_field(graph: Graph) -> dict[str, Any]:
+    """The field of a Job or a Schedule that says what it runs."""
+    return {"workflow": graph.name} if isinstance(graph, Registered) else {"graph": base(graph)}
+
+
+def job_message(graph: Graph, options: Mapping[str, Any]) -> dict[str, Any]:
     """A Job without its namespace and input. Client.submit describes the options."""
     given = dict(options)
     for option in ("id", "key", "partition", "batch"):
@@ -96,7 +108,7 @@ def job_message(graph: bytes, options: Mapping[str, Any]) -> dict[str, Any]:
     job = {
         "id": given.pop("id", "") or new_id(),
         "key": given.pop("key", "") or "",
-        "graph": base(graph),
+        **graph_field(graph),
     }
     if (retain := given.pop("retain", None)) is not None:
         job["retain_ms"] = str(millis(retain, "retain"))

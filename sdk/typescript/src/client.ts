@@ -1,5 +1,5 @@
 import { type Duration, millis } from "./duration";
-import type { Ref, Resolved } from "./graph";
+import { buildGraph, type Ref, type Resolved } from "./graph";
 import { Job } from "./job";
 import { checkName, checkText, only, optional, type TaskOptions } from "./options";
 import { Queue } from "./queue";
@@ -52,7 +52,21 @@ export class Fanfold {
 
   /** Declares a workflow. `build` runs once, now: it calls `step` and `map` of tasks, and returns the job's result. */
   workflow<In = void, Out = unknown>(name: string, build: (input: Ref<In>) => Out): Workflow<In, Resolved<Out>> {
-    return new Workflow(this.#api, name, build);
+    return new Workflow(this.#api, checkName(name, "workflow"), buildGraph(name, build));
+  }
+
+  /**
+   * Returns a workflow or task that a worker has registered, in any language. Each job uses the
+   * definition that is current when it is created, and an unknown name then fails with NOT_FOUND.
+   */
+  registered<In = unknown, Out = unknown>(name: string): Workflow<In, Out> {
+    return new Workflow(this.#api, checkName(name, "workflow"), undefined);
+  }
+
+  /** Lists what workers have registered, by name. */
+  async workflows(): Promise<{ name: string; task: boolean; workers: number }[]> {
+    const { workflows = [] } = await this.#api.read<{ workflows?: { name: string }[] }>("ListWorkflows", { namespace: this.#api.namespace });
+    return workflows.map((workflow) => ({ task: false, workers: 0, ...workflow }));
   }
 
   /** Starts a worker for these tasks. It keeps the process alive until it is closed. */

@@ -59,8 +59,8 @@ export abstract class Submittable<In, Out, More> {
     this.#addNames = [...addOptionNames, ...moreNames];
   }
 
-  /** @internal */
-  protected abstract graph(options: TaskOptions): string;
+  /** @internal It returns undefined if the cluster has the graph. */
+  protected abstract graph(options: TaskOptions): string | undefined;
 
   /** Creates a job. It resolves once the job is stored durably. */
   async add(input: In, options?: AddOptions & More): Promise<Job<Out>> {
@@ -103,6 +103,7 @@ export abstract class Submittable<In, Out, More> {
   /** Creates or updates the schedule `name`. It needs the role `operate`. */
   async schedule(name: string, input: In, options: ScheduleOptions & More): Promise<void> {
     const { cron, zone, every, overlap, start, end } = only(options, [...scheduleOptionNames, ...this.#moreNames], "schedule");
+    const graph = this.graph(options);
     const schedule = {
       ...jobFields(options),
       namespace: this.#api.namespace,
@@ -113,7 +114,8 @@ export abstract class Submittable<In, Out, More> {
       overlap: optional(overlap, checkText, "overlap")?.toUpperCase().replace("-", "_"),
       startMs: optional(start, unixMillis, "start"),
       endMs: optional(end, unixMillis, "end"),
-      graph: this.graph(options),
+      graph,
+      workflow: graph ? undefined : this.name,
       input: { inline: stringify(input, "the input") },
     };
     await this.#api.change("SetSchedule", SetScheduleRequest.encode({ schedule }));
@@ -123,6 +125,7 @@ export abstract class Submittable<In, Out, More> {
     const template = jobFields(only(options, this.#addNames, `a job of ${this.name}`));
     template.namespace = this.#api.namespace;
     template.graph = this.graph(options);
+    if (!template.graph) template.workflow = this.name;
     return template;
   }
 
@@ -219,18 +222,18 @@ export class Task<In, Out> extends Submittable<In, Received<Out>, TaskOptions> {
   }
 }
 
-/** A graph of tasks. Create it with `Fanfold.workflow`. */
+/** A graph of tasks. Create it with `Fanfold.workflow` or `Fanfold.registered`. */
 export class Workflow<In, Out> extends Submittable<In, Out, unknown> {
-  readonly #graph: string;
+  readonly #graph: string | undefined;
 
   /** @internal */
-  constructor(api: Api, name: string, build: (input: Ref<In>) => unknown) {
-    super(api, checkName(name, "workflow"), []);
-    this.#graph = buildGraph(name, build);
+  constructor(api: Api, name: string, graph: string | undefined) {
+    super(api, name, []);
+    this.#graph = graph;
   }
 
   /** @internal */
-  protected override graph(): string {
+  protected override graph(): string | undefined {
     return this.#graph;
   }
 }

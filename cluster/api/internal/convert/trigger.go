@@ -35,6 +35,9 @@ func ScheduleStatus(v *fsm.ScheduleView, whole bool) *apiv1.ScheduleStatus {
 			}
 		}
 	}
+	if c.GetByName() {
+		out.Schedule.Graph, out.Schedule.Workflow = nil, v.Workflow
+	}
 	if h := v.Holding; h != nil {
 		out.Holding = &apiv1.HoldingJob{
 			Job: h.Job.String(), SinceMs: h.SinceMS, State: h.State.String(), Text: h.Text, UntilMs: h.UntilMS,

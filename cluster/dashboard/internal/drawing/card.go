@@ -71,7 +71,11 @@ func (p painter) card(g group) *Card {
 	n := g.nodes[0]
 	c := &Card{Node: n, Look: n.Look(), Title: n.Name(), What: n.What(), Took: n.Took(), H: plainHeight}
 	reserved := 0
-	if n.Entry != nil { // a call to a task has no progress to show
+	if n.Job == nil { // see jobtree.OfGraph
+		if n.HasItems() {
+			c.What = n.Step.GetKind() + " " + c.What
+		}
+	} else if n.Entry != nil { // a call to a task has no progress to show
 		if n.Expandable() {
 			reserved = toggleWidth
 		}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cluster/plainjson"
@@ -30,6 +32,9 @@ func (a *App) ReadGraph(task, queue string, args []string) (*dag.Graph, error) {
 		return graph, exit.With(exit.Usage, "", wording.Error(err))
 	}
 	graph, err := a.readGraphFile(args[0])
+	if code, _ := exit.Of(err); errors.Is(err, fs.ErrNotExist) && dag.ValidName(args[0]) && filepath.Ext(args[0]) == "" {
+		return nil, exit.With(code, "to start a registered workflow, use --workflow "+args[0], err)
+	}
 	if err != nil || queue == "" {
 		return graph, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/spf13/pflag"
 )
 
 // TimeFlags are the retry and timeout flags of `fanfold submit` and `fanfold schedule set`.
@@ -97,6 +98,14 @@ func (f *TimeFlags) NoDefaults(options []string) []string {
 		}
 	}
 	return options
+}
+
+// ChangesSteps reports whether a flag of AddStepFlags was given.
+func (f *TimeFlags) ChangesSteps() (changes bool) {
+	var alone cobra.Command
+	new(TimeFlags).AddStepFlags(&alone)
+	alone.Flags().VisitAll(func(flag *pflag.Flag) { changes = changes || f.given(flag.Name) })
+	return changes
 }
 
 // Override writes the flags that were set into the options of every step, and validates the result.

@@ -24,7 +24,8 @@ import (
 // submitFlags are the flags of `fanfold submit`.
 type submitFlags struct {
 	task, queue, input, id, key, namespace string
-	partition                              string
+	partition, workflow                    string
+	files                                  []string
 	priority                               int
 	unique                                 uniqueFlags
 	wait                                   bool
@@ -36,17 +37,19 @@ type submitFlags struct {
 func submitCmd(a *cli.App) *cobra.Command {
 	var f submitFlags
 	cmd := &cobra.Command{
-		Use:   "submit (GRAPH | --task NAME) [-i JSON|@FILE|-] [--wait]",
+		Use:   "submit (GRAPH | --task NAME | --workflow NAME) [-i JSON|@FILE|-] [--wait]",
 		Short: "Submit a job: a single task or a workflow graph",
 		Long: `Submits a job and prints its ID. GRAPH is a file that contains a workflow graph in JSON or text
-form, or - for stdin. With --task, the job is a single task. The input is JSON, given inline, as
-@FILE, or as - for stdin; it defaults to null.
+form, or - for stdin. With --task, the job is a single task. With --workflow, it is whatever workers
+have registered under that name. The input is JSON, given inline, as @FILE, or as - for stdin; it
+defaults to null.
 
 With --wait, the command waits for the job and prints its result, and the exit code reports the
 outcome.`,
 		Example: cli.Examples(
 			`fanfold submit --task email.send -i '{"to":"ann@example.com"}' --run-in 10m`,
 			"fanfold submit order.json -i @order-1042.json --key order-1042 --wait",
+			"fanfold submit --workflow words --files 'books/*.txt' --wait",
 		),
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,6 +63,7 @@ outcome.`,
 		},
 	}
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
+	cli.WorkflowFlags(cmd, &f.workflow, &f.files)
 	cmd.Flags().StringVar(&f.queue, "queue", "",
 		`queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
@@ -85,7 +89,19 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if f.wait && f.job.request != "" {
 		return exit.Usagef("--wait and --request are mutually exclusive: --request waits for the reply")
 	}
-	graph, err := a.ReadGraph(f.task, f.queue, args)
+	registered, err := a.RegisteredWorkflow(ctx, f.namespace, f.workflow, f.task != "" || len(args) > 0)
+	if err == nil {
+		f.input, err = cli.FilesInput(registered, f.files, f.input)
+	}
+	if err != nil {
+		return err
+	}
+	var graph *dag.Graph
+	if registered != nil {
+		graph, err = cli.WithQueue(registered.GetGraph(), f.queue)
+	} else {
+		graph, err = a.ReadGraph(f.task, f.queue, args)
+	}
 	if err != nil {
 		return err
 	}
@@ -117,7 +133,7 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if u := options.Unique; u != nil && u.Key == "" {
 		u.ByValue = inputkey.OfValue(input)
 	}
-	job := &apiv1.Job{Id: f.id, Namespace: f.namespace, Graph: dag.Encode(graph), Key: f.key, Options: options}
+	job := &apiv1.Job{Id: f.id, Namespace: f.namespace, Workflow: f.workflow, Graph: dag.Encode(graph), Key: f.key, Options: options}
 	if err := f.job.fill(job); err != nil {
 		return err
 	}

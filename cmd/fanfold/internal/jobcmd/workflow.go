@@ -16,8 +16,9 @@ import (
 )
 
 func workflowCmd(a *cli.App) *cobra.Command {
-	cmd := cli.Group("workflow", "Manage workflow versions and pinned jobs", workflowVersionsCmd(a), workflowRollCmd(a))
-	cmd.Example = cli.Examples("fanfold workflow versions")
+	cmd := cli.Group("workflow", "List workflows, and manage their versions",
+		workflowListCmd(a), workflowShowCmd(a), workflowVersionsCmd(a), workflowRollCmd(a))
+	cmd.Example = cli.Examples("fanfold workflow list", "fanfold workflow versions")
 	return cmd
 }
 

@@ -22,12 +22,13 @@ import (
 
 func scheduleSetCmd(a *cli.App) *cobra.Command {
 	var times timingFlags
-	var task, queue, inputFlag, namespace string
+	var task, workflow, queue, inputFlag, namespace string
+	var files []string
 	var limits cli.TimeFlags
 	var paused bool
 	var retain time.Duration
 	cmd := &cobra.Command{
-		Use:   "set NAME (--cron EXPR [--zone ZONE] | --every DURATION) (GRAPH | --task TASK) [-i JSON|@FILE|-]",
+		Use:   "set NAME (--cron EXPR [--zone ZONE] | --every DURATION) (GRAPH | --task TASK | --workflow NAME) [-i JSON|@FILE|-]",
 		Short: "Create or update a schedule",
 		Long: `Creates or updates a schedule. Each scheduled run (tick) submits one job.
 
@@ -60,26 +61,27 @@ stays paused.`,
 			if err := times.checkEnd(m); err != nil {
 				return err
 			}
-			var graph *dag.Graph
-			if existing && task == "" && len(args) == 1 {
-				graph, err = cli.WithQueue(m.GetGraph(), queue)
-			} else {
-				graph, err = a.ReadGraph(task, queue, args[1:])
-			}
+			registered, err := a.RegisteredWorkflow(cmd.Context(), namespace, workflow, task != "" || len(args) > 1)
 			if err == nil {
-				graph, err = limits.Override(graph)
+				inputFlag, err = cli.FilesInput(registered, files, inputFlag)
 			}
 			if err != nil {
 				return err
 			}
-			m.Graph = dag.Encode(graph)
+			if registered != nil {
+				m.Workflow = workflow
+			}
+			graph, err := setGraph(a, m, task, queue, args[1:], &limits)
+			if err != nil {
+				return err
+			}
 			if unset := limits.NoDefaults(m.GetOptions().GetNoDefaults()); len(unset) > 0 {
 				if m.Options == nil {
 					m.Options = new(apiv1.JobOptions)
 				}
 				m.Options.NoDefaults = unset
 			}
-			if !existing || cmd.Flags().Changed("input") {
+			if !existing || cmd.Flags().Changed("input") || len(files) > 0 {
 				input, err := a.ReadInput(inputFlag)
 				if err != nil {
 					return err
@@ -94,7 +96,9 @@ stays paused.`,
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
-			a.NoteMissingWorkers(cmd.Context(), client, namespace, graph)
+			if graph != nil {
+				a.NoteMissingWorkers(cmd.Context(), client, namespace, graph)
+			}
 			done := "set"
 			if answer.GetExisting() {
 				done = "changed"
@@ -108,6 +112,7 @@ stays paused.`,
 	times.addPolicies(cmd)
 	limits.AddStepFlags(cmd)
 	cmd.Flags().StringVar(&task, "task", "", "run this single task instead of a graph")
+	cli.WorkflowFlags(cmd, &workflow, &files)
 	cmd.Flags().StringVar(&queue, "queue", "",
 		`queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	cmd.Flags().StringVarP(&inputFlag, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
@@ -116,6 +121,30 @@ stays paused.`,
 		"retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	return cmd
+}
+
+// setGraph applies the flags and arguments to a schedule's graph, and returns that. It returns nil
+// for a schedule that runs a workflow by name.
+func setGraph(a *cli.App, m *apiv1.Schedule, task, queue string, args []string, limits *cli.TimeFlags) (graph *dag.Graph, err error) {
+	switch keeps := task == "" && len(args) == 0; {
+	case keeps && m.GetWorkflow() != "":
+		m.Graph = nil
+		if queue != "" || limits.ChangesSteps() {
+			err = exit.Usagef("a workflow that is scheduled by name has its own queues, retries and timeouts: omit those flags")
+		}
+		return nil, err
+	case keeps && m.GetGraph() != nil:
+		graph, err = cli.WithQueue(m.GetGraph(), queue)
+	default:
+		graph, err = a.ReadGraph(task, queue, args)
+	}
+	if err == nil {
+		graph, err = limits.Override(graph)
+	}
+	if err == nil {
+		m.Graph, m.Workflow = dag.Encode(graph), ""
+	}
+	return graph, err
 }
 
 // storedSchedule returns the named schedule, or nil if it does not exist.

@@ -83,6 +83,13 @@ const (
 	FanfoldBindJobProcedure = "/fanfold.v1.Fanfold/BindJob"
 	// FanfoldRollJobsProcedure is the fully-qualified name of the Fanfold's RollJobs RPC.
 	FanfoldRollJobsProcedure = "/fanfold.v1.Fanfold/RollJobs"
+	// FanfoldAnnounceWorkflowsProcedure is the fully-qualified name of the Fanfold's AnnounceWorkflows
+	// RPC.
+	FanfoldAnnounceWorkflowsProcedure = "/fanfold.v1.Fanfold/AnnounceWorkflows"
+	// FanfoldListWorkflowsProcedure is the fully-qualified name of the Fanfold's ListWorkflows RPC.
+	FanfoldListWorkflowsProcedure = "/fanfold.v1.Fanfold/ListWorkflows"
+	// FanfoldGetWorkflowProcedure is the fully-qualified name of the Fanfold's GetWorkflow RPC.
+	FanfoldGetWorkflowProcedure = "/fanfold.v1.Fanfold/GetWorkflow"
 	// FanfoldListVersionsProcedure is the fully-qualified name of the Fanfold's ListVersions RPC.
 	FanfoldListVersionsProcedure = "/fanfold.v1.Fanfold/ListVersions"
 	// FanfoldSetMapProcedure is the fully-qualified name of the Fanfold's SetMap RPC.
@@ -297,6 +304,11 @@ type FanfoldClient interface {
 	BindJob(context.Context, *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error)
 	// RollJobs moves pinned jobs from one worker version to another, up to 1,000 per call.
 	RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error)
+	// AnnounceWorkflows stores what a worker has registered. Only a session's first call counts.
+	AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error)
+	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
+	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
+	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
 	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
@@ -591,6 +603,24 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldRollJobsProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("RollJobs")),
+			connect.WithClientOptions(opts...),
+		),
+		announceWorkflows: connect.NewClient[v1.AnnounceWorkflowsRequest, v1.AnnounceWorkflowsResponse](
+			httpClient,
+			baseURL+FanfoldAnnounceWorkflowsProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("AnnounceWorkflows")),
+			connect.WithClientOptions(opts...),
+		),
+		listWorkflows: connect.NewClient[v1.ListWorkflowsRequest, v1.ListWorkflowsResponse](
+			httpClient,
+			baseURL+FanfoldListWorkflowsProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ListWorkflows")),
+			connect.WithClientOptions(opts...),
+		),
+		getWorkflow: connect.NewClient[v1.GetWorkflowRequest, v1.GetWorkflowResponse](
+			httpClient,
+			baseURL+FanfoldGetWorkflowProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
 			connect.WithClientOptions(opts...),
 		),
 		listVersions: connect.NewClient[v1.ListVersionsRequest, v1.ListVersionsResponse](
@@ -1088,6 +1118,9 @@ type fanfoldClient struct {
 	previewRerun       *connect.Client[v1.PreviewRerunRequest, v1.PreviewRerunResponse]
 	bindJob            *connect.Client[v1.BindJobRequest, v1.BindJobResponse]
 	rollJobs           *connect.Client[v1.RollJobsRequest, v1.RollJobsResponse]
+	announceWorkflows  *connect.Client[v1.AnnounceWorkflowsRequest, v1.AnnounceWorkflowsResponse]
+	listWorkflows      *connect.Client[v1.ListWorkflowsRequest, v1.ListWorkflowsResponse]
+	getWorkflow        *connect.Client[v1.GetWorkflowRequest, v1.GetWorkflowResponse]
 	listVersions       *connect.Client[v1.ListVersionsRequest, v1.ListVersionsResponse]
 	setMap             *connect.Client[v1.SetMapRequest, v1.SetMapResponse]
 	sendSignal         *connect.Client[v1.SendSignalRequest, v1.SendSignalResponse]
@@ -1276,6 +1309,21 @@ func (c *fanfoldClient) BindJob(ctx context.Context, req *connect.Request[v1.Bin
 // RollJobs calls fanfold.v1.Fanfold.RollJobs.
 func (c *fanfoldClient) RollJobs(ctx context.Context, req *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error) {
 	return c.rollJobs.CallUnary(ctx, req)
+}
+
+// AnnounceWorkflows calls fanfold.v1.Fanfold.AnnounceWorkflows.
+func (c *fanfoldClient) AnnounceWorkflows(ctx context.Context, req *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error) {
+	return c.announceWorkflows.CallUnary(ctx, req)
+}
+
+// ListWorkflows calls fanfold.v1.Fanfold.ListWorkflows.
+func (c *fanfoldClient) ListWorkflows(ctx context.Context, req *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error) {
+	return c.listWorkflows.CallUnary(ctx, req)
+}
+
+// GetWorkflow calls fanfold.v1.Fanfold.GetWorkflow.
+func (c *fanfoldClient) GetWorkflow(ctx context.Context, req *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
+	return c.getWorkflow.CallUnary(ctx, req)
 }
 
 // ListVersions calls fanfold.v1.Fanfold.ListVersions.
@@ -1722,6 +1770,11 @@ type FanfoldHandler interface {
 	BindJob(context.Context, *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error)
 	// RollJobs moves pinned jobs from one worker version to another, up to 1,000 per call.
 	RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error)
+	// AnnounceWorkflows stores what a worker has registered. Only a session's first call counts.
+	AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error)
+	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
+	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
+	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
 	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
@@ -2012,6 +2065,24 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldRollJobsProcedure,
 		svc.RollJobs,
 		connect.WithSchema(fanfoldMethods.ByName("RollJobs")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldAnnounceWorkflowsHandler := connect.NewUnaryHandler(
+		FanfoldAnnounceWorkflowsProcedure,
+		svc.AnnounceWorkflows,
+		connect.WithSchema(fanfoldMethods.ByName("AnnounceWorkflows")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldListWorkflowsHandler := connect.NewUnaryHandler(
+		FanfoldListWorkflowsProcedure,
+		svc.ListWorkflows,
+		connect.WithSchema(fanfoldMethods.ByName("ListWorkflows")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldGetWorkflowHandler := connect.NewUnaryHandler(
+		FanfoldGetWorkflowProcedure,
+		svc.GetWorkflow,
+		connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldListVersionsHandler := connect.NewUnaryHandler(
@@ -2528,6 +2599,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldBindJobHandler.ServeHTTP(w, r)
 		case FanfoldRollJobsProcedure:
 			fanfoldRollJobsHandler.ServeHTTP(w, r)
+		case FanfoldAnnounceWorkflowsProcedure:
+			fanfoldAnnounceWorkflowsHandler.ServeHTTP(w, r)
+		case FanfoldListWorkflowsProcedure:
+			fanfoldListWorkflowsHandler.ServeHTTP(w, r)
+		case FanfoldGetWorkflowProcedure:
+			fanfoldGetWorkflowHandler.ServeHTTP(w, r)
 		case FanfoldListVersionsProcedure:
 			fanfoldListVersionsHandler.ServeHTTP(w, r)
 		case FanfoldSetMapProcedure:
@@ -2779,6 +2856,18 @@ func (UnimplementedFanfoldHandler) BindJob(context.Context, *connect.Request[v1.
 
 func (UnimplementedFanfoldHandler) RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RollJobs is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AnnounceWorkflows is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListWorkflows is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetWorkflow is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error) {

@@ -24,7 +24,7 @@ export const JobOptions = message({
 });
 export const Job = message({
   id: [1, text], namespace: [2, text], graph: [3, text], input: [4, Value], notBeforeMs: [5, uint], retainMs: [6, uint],
-  key: [7, text], options: [8, JobOptions],
+  key: [7, text], options: [8, JobOptions], workflow: [21, text],
 });
 export const SubmitJobsRequest = message({ jobs: [1, list(Job)] });
 export const SubmitResult = message({ id: [1, text], existing: [2, bool], error: [3, ErrorInfo] });
@@ -33,6 +33,7 @@ export const SubmitJobsResponse = message({ results: [1, list(SubmitResult)] });
 export const Schedule = message({
   namespace: [1, text], name: [2, text], cron: [3, text], everyMs: [4, uint], zone: [5, text], graph: [6, text],
   input: [7, Value], retainMs: [8, uint], options: [9, JobOptions], overlap: [12, text], startMs: [13, uint], endMs: [14, uint],
+  workflow: [21, text],
 });
 export const SetScheduleRequest = message({ schedule: [1, Schedule] });
 

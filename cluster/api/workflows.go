@@ -1,0 +1,143 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/plainjson"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func (s *server) requireCatalog() error {
+	return s.requireVersion(fsm.VersionCatalog, "using workflows by name"+needsUpgrade)
+}
+
+var _ = declare("ListWorkflows", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) ListWorkflows(
+	ctx context.Context, req *connect.Request[apiv1.ListWorkflowsRequest],
+) (*connect.Response[apiv1.ListWorkflowsResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWorkflows,
+		func(v *fsm.View, q *apiv1.ListWorkflowsRequest) (*apiv1.ListWorkflowsResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			all, err := v.Workflows(ns)
+			res := new(apiv1.ListWorkflowsResponse)
+			for _, w := range all {
+				res.Workflows = append(res.Workflows, &apiv1.Workflow{Name: w.Name, Task: w.Task, Workers: w.Workers})
+			}
+			return res, err
+		})
+}
+
+var _ = declare("GetWorkflow", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) GetWorkflow(
+	ctx context.Context, req *connect.Request[apiv1.GetWorkflowRequest],
+) (*connect.Response[apiv1.GetWorkflowResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetWorkflow,
+		func(v *fsm.View, q *apiv1.GetWorkflowRequest) (*apiv1.GetWorkflowResponse, error) {
+			w, err := s.currentWorkflow(v, q)
+			if err != nil {
+				return nil, err
+			}
+			all, err := v.Workflows(convert.NamespaceOrDefault(q.GetNamespace()))
+			for _, listed := range all {
+				if listed.Name == w.Name {
+					w.Workers = listed.Workers
+				}
+			}
+			return &apiv1.GetWorkflowResponse{Workflow: w}, err
+		})
+}
+
+// currentWorkflow returns the definition of a name, without the number of its workers.
+func (s *server) currentWorkflow(v *fsm.View, q *apiv1.GetWorkflowRequest) (*apiv1.Workflow, error) {
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err := cmp.Or(err, convert.CheckName("workflow", q.GetName()), s.requireCatalog()); err != nil {
+		return nil, err
+	}
+	stored, err := v.Workflow(ns, q.GetName())
+	if errors.Is(err, fsm.ErrNotFound) {
+		return nil, unknownWorkflow(v, ns, q.GetName())
+	} else if err != nil {
+		return nil, err
+	}
+	w := &apiv1.Workflow{Name: stored.Name, Task: stored.Graph == nil, Graph: fsm.GraphOf(stored), Example: stored.Example}
+	if stored.Options != nil {
+		w.Options = new(apiv1.JobOptions) // both messages use the same field numbers
+		err = proto.Unmarshal(stored.Options, w.Options)
+	}
+	return w, err
+}
+
+func unknownWorkflow(v *fsm.View, namespace, name string) error {
+	all, _ := v.Workflows(namespace) // they only improve the message
+	var names []string
+	for _, w := range all {
+		names = append(names, w.Name)
+	}
+	advice := "start one that does, or see `fanfold workflow list`"
+	if meant := plainjson.Nearest(name, names); meant != "" {
+		advice = fmt.Sprintf("did you mean %q?", meant)
+	}
+	return convert.Refuse(fsm.CodeNotFound, fmt.Sprintf("no worker has registered a workflow or task %q in namespace %s: %s", name, namespace, advice))
+}
+
+// nameResolver gives the jobs of one call their workflows' current definitions.
+type nameResolver struct {
+	s     *server
+	eng   *engine.Engine
+	found map[[2]string]func() (*apiv1.Workflow, error)
+	bytes int // of the graphs that it has supplied
+}
+
+// lookUp returns the definition of a name. It confirms a miss, which a deposed leader could have.
+func (s *server) lookUp(ctx context.Context, eng *engine.Engine, namespace, name string) (*apiv1.Workflow, error) {
+	q := &apiv1.GetWorkflowRequest{Namespace: namespace, Name: name}
+	if err := s.authorize(ctx, q); err != nil { // the error would suggest the namespace's names
+		return nil, err
+	}
+	if w, err := withView(s, q, s.currentWorkflow); err == nil {
+		return w, nil
+	}
+	if _, err := eng.ReadIndex(ctx); err != nil {
+		return nil, err
+	}
+	return withView(s, q, s.currentWorkflow)
+}
+
+// resolve returns a copy of a job that names a workflow. The original may still be forwarded.
+func (r *nameResolver) resolve(ctx context.Context, j *apiv1.Job) (*apiv1.Job, error) {
+	name := [2]string{j.GetNamespace(), j.GetWorkflow()}
+	if r.found == nil {
+		r.found = map[[2]string]func() (*apiv1.Workflow, error){}
+	}
+	if r.found[name] == nil {
+		w, err := r.s.lookUp(ctx, r.eng, name[0], name[1])
+		r.found[name] = func() (*apiv1.Workflow, error) { return w, err }
+	}
+	w, err := r.found[name]()
+	if err != nil {
+		return nil, err
+	}
+	resolved := &apiv1.Job{Options: proto.CloneOf(w.Options), Graph: w.Graph}
+	proto.Merge(resolved, j)
+	// The caller cannot know the size of the graphs, so the rest of its jobs are to be sent again.
+	if r.bytes += len(w.Graph); r.bytes > convert.SubmitBytesMax {
+		return nil, convert.Refuse(fsm.CodeOverloaded, "the graphs of this call's jobs are too large together: send this job in another")
+	}
+	return resolved, nil
+}

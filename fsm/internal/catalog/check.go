@@ -1,0 +1,42 @@
+package catalog
+
+import (
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Check verifies that the releases count their sessions and own the definitions, and that each
+// namespace's usage is the size of those.
+func Check(c *kernel.Checker) {
+	balance := map[string]int64{} // what is stored, less what the records say
+	for k, b := range c.M.Stored().ScanTag(record.TagCatalog) {
+		namespace, _, _ := strings.Cut(string(k[2:]), "\x00")
+		switch k[1] {
+		case partDefinition:
+			balance[string(k)]++
+			balance["live bytes of "+namespace] += int64(Size(decodeWorkflow(b)))
+		case partRetired:
+			balance["retired bytes of "+namespace] += int64(Size(decodeWorkflow(b)))
+		case partUsage:
+			balance["live bytes of "+namespace] -= int64(decodeUsage(b).live)
+			balance["retired bytes of "+namespace] -= int64(decodeUsage(b).retired)
+		case partRelease:
+			r := decodeRelease(b)
+			balance[string(k)] -= int64(r.sessions)
+			for _, definition := range r.definitions {
+				balance[string(definition)]--
+			}
+		case partSession:
+			if s := c.M.Session(record.BigEndian.Uint64(k[2:])); s != nil && !s.Draining {
+				balance[string(b)]++
+			}
+		}
+	}
+	for what, off := range balance { // Order-independent: only reports.
+		if off != 0 {
+			c.Bad("the catalog's count of %q is off by %d", what, off)
+		}
+	}
+}
