@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -82,16 +81,23 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 	for i := 0; i < len(schedules); i++ {
 		p := newPlan(schedules[i])
 		var err error
-		synctest.Test(t, func(t *testing.T) {
-			scenario := setup()
+		config.enter(t, func(t *testing.T, calls *userCalls) {
+			var scenario Scenario[Out]
+			calls.do(func() { scenario = setup() })
 			if scenario.Check == nil {
 				t.Fatal("sdktest: the scenario has no Check")
 			}
 			s := newScript(slices.Concat(opts, scenario.Options))
+			if s.pace != config.pace {
+				t.Fatal("sdktest: pass RealTime to Explore itself, not in the scenario")
+			}
 			s.plan = p
-			r := execute(t, unit, in, s)
+			r := execute(t, unit, in, s, calls)
 			if err = r.broken; err == nil {
-				err = scenario.Check(r.out, r.err)
+				calls.do(func() { err = scenario.Check(r.out, r.err) })
+			}
+			if stack := stackOf(r.err); err != nil && stack != "" {
+				t.Logf("sdktest: %v%s", r.err, stack)
 			}
 		})
 		switch missed := p.unfired(); {

@@ -15,6 +15,7 @@ type Option func(*script)
 
 // script holds the options of one run.
 type script struct {
+	pace       *pace
 	workers    int
 	registered []sdk.Registrable
 	named      []sdk.Registrable // tasks that options refer to
@@ -40,7 +41,7 @@ type countdown struct {
 }
 
 func newScript(opts []Option) *script {
-	s := &script{fakes: map[string]sdk.Registrable{}}
+	s := &script{pace: &virtualPace, fakes: map[string]sdk.Registrable{}}
 	for _, o := range opts {
 		o(s)
 	}
@@ -126,7 +127,7 @@ func (h *harness) injectOptions(host string) sdk.Interceptor {
 			defer h.disconnect(host)()
 			// The worker reconnects only after the handler, which may be waiting to be told.
 			lost, cancel := context.WithCancelCause(ctx)
-			defer time.AfterFunc(leaseTTL, func() { cancel(sdk.ErrLeaseLost) }).Stop()
+			defer time.AfterFunc(h.script.pace.lease, func() { cancel(sdk.ErrLeaseLost) }).Stop()
 			ctx = lost
 		}
 		if failure != nil {
@@ -155,16 +156,18 @@ func (s *script) attempt(task string) (lose bool, failure *countdown) {
 	return lose, nil
 }
 
-// leaseTTL is the lease TTL of a run's workers, which is the SDK's default.
-const leaseTTL = 15 * time.Second
-
 // disconnect isolates a worker. The returned function waits for its leases to expire, and
 // reconnects it.
 func (h *harness) disconnect(host string) (reconnect func()) {
 	h.late.Add(1)
 	h.cluster.isolate(host)
+	if h.script.realTime() {
+		h.cluster.expire(host)
+	} else {
+		closeIdleConnections() // of a function's step
+	}
 	return func() {
-		time.Sleep(4 * leaseTTL)
+		time.Sleep(4 * h.script.pace.lease)
 		h.cluster.rejoin(host)
 		h.late.Add(-1)
 	}

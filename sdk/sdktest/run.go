@@ -26,14 +26,22 @@ import (
 // replays it afterward.
 //
 // Run creates its own testing/synctest bubble, so inside a bubble use [NewCluster] instead. The
-// test must not call t.Parallel.
+// test must not call t.Parallel. Handlers that use the network may need [RealTime].
 func Run[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts ...Option) Out {
 	t.Helper()
 	out, err := Try(t, unit, in, opts...)
 	if err != nil {
-		t.Fatalf("sdktest: %v", err)
+		t.Fatalf("sdktest: %v%s", err, stackOf(err))
 	}
 	return out
+}
+
+// stackOf returns the stack of the panic that has failed a job, to follow a message.
+func stackOf(err error) string {
+	if failed, ok := errors.AsType[*sdk.JobError](err); ok && failed.Stack != "" {
+		return "\n" + failed.Stack
+	}
+	return ""
 }
 
 // Try is like [Run], but returns the error of a failed job, which is an [*sdk.JobError], or the
@@ -42,7 +50,7 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	t.Helper()
 	var r result[Out]
 	s := newScript(opts)
-	synctest.Test(t, func(t *testing.T) { r = execute(t, unit, in, s) })
+	s.enter(t, func(t *testing.T, calls *userCalls) { r = execute(t, unit, in, s, calls) })
 	if errors.Is(r.broken, errCannotFinish) {
 		return r.out, r.broken
 	}
@@ -66,8 +74,8 @@ type result[Out any] struct {
 	finished []finishedRun
 }
 
-// execute runs one job in the current bubble.
-func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s *script) (r result[Out]) {
+// execute runs one job, within script.enter.
+func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s *script, calls *userCalls) (r result[Out]) {
 	loss := checkTypes(unit, s)
 	if loss != nil && !s.strict {
 		if _, repeated := reportedLosses.LoadOrStore(loss.Error(), nil); !repeated {
@@ -84,15 +92,19 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	}
 	ctx, abort := context.WithCancelCause(t.Context())
 	defer abort(nil)
-	c := NewCluster(t, 1)
+	c, stop := s.startCluster(t)
+	defer stop()
 	h := &harness{
-		script: s, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
+		script: s, calls: calls, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
 		served: map[string]bool{}, runs: map[taskID]int{}, returns: map[string]int{}, submitted: make(chan struct{}),
 	}
 	needs := needsOf(graph, options)
 	h.serve(slices.Sorted(maps.Keys(needs.queues)))
 	var watching sync.WaitGroup
 	watching.Go(func() { h.watch(ctx, needs.timeout) })
+	if s.realTime() {
+		watching.Go(func() { h.skipBackoffs(ctx) })
+	}
 
 	job, err := unit.Submit(ctx, h.client, in, s.submit...)
 	r.err = err
@@ -114,25 +126,27 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	r.broken = context.Cause(ctx)
 	abort(nil)
 	watching.Wait()
-	awaitZero(&h.late)
-	synctest.Wait() // late results are rejected now
+	s.pace.awaitZero(&h.late)
+	if !s.realTime() {
+		synctest.Wait() // late results are rejected now
+	}
 	for _, w := range h.workers {
 		_ = w.Stop()
 	}
 	// A handler can outlive its job and its worker, such as the loser of a race. Virtual time stops
 	// with the test, so one that still sleeps then would cause a deadlock.
-	awaitZero(&h.running)
+	s.pace.awaitZero(&h.running)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r.finished = h.finished
 	return r
 }
 
-// awaitZero lets virtual time pass until a number of handlers is zero, or they are stuck. A
+// awaitZero lets time pass until a number of handlers is zero, or they are stuck. A
 // WaitGroup would not do, because the number can rise from zero at any time.
-func awaitZero(handlers *atomic.Int64) {
-	for began := time.Now(); handlers.Load() > 0 && time.Since(began) < stuckAfter; {
-		time.Sleep(max(time.Second, time.Since(began)/4))
+func (p *pace) awaitZero(handlers *atomic.Int64) {
+	for began := time.Now(); handlers.Load() > 0 && time.Since(began) < p.stuckAfter; {
+		time.Sleep(max(p.poll, time.Since(began)/4))
 	}
 }
 
@@ -158,6 +172,7 @@ func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
 // harness is the cluster and the workers of one run.
 type harness struct {
 	script    *script
+	calls     *userCalls
 	cluster   *Cluster
 	client    *sdk.Client
 	units     []sdk.Registrable
@@ -195,7 +210,10 @@ func (h *harness) serve(queues []string) {
 	}
 	for range n {
 		host := h.cluster.newHost("worker")
-		cfg := sdk.WorkerConfig{Queues: slots, Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host), h.watchFunctions}}
+		cfg := sdk.WorkerConfig{
+			Queues: slots, DrainTimeout: h.script.pace.drain,
+			Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host), h.watchFunctions, h.watchHandler},
+		}
 		w := h.cluster.startWorker(host, cfg, h.units)
 		h.workers = append(h.workers, w)
 		go func() {

@@ -13,14 +13,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-const (
-	// A job is stuck when no attempt has started or ended for this much virtual time and no timer
-	// is pending. A missing handler cannot appear later, but a signal can.
-	stuckWithoutHandler = time.Minute
-	stuckAfter          = 30 * 24 * time.Hour
-	// endlessRuns is twice the maximum of attempts, so only snoozing and continue-as-new reach it.
-	endlessRuns = 20_000
-)
+// endlessRuns is twice the maximum of attempts, so only snoozing and continue-as-new reach it.
+const endlessRuns = 20_000
 
 var errCannotFinish = errors.New("the job cannot finish")
 
@@ -92,13 +86,16 @@ func (h *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]
 // watch serves queues that appear while the job runs, and aborts the run if the job is stuck. It
 // looks less often as time passes, so that long waits stay cheap.
 func (h *harness) watch(ctx context.Context, timeout time.Duration) {
-	began := time.Now()
+	began, p := time.Now(), h.script.pace
+	if timeout > p.horizon {
+		timeout = 0
+	}
 	active, seen := began, 0
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(max(time.Second, time.Since(began)/4)):
+		case <-time.After(max(p.poll, time.Since(began)/4)):
 		}
 		queues, _ := h.client.Queues(ctx)
 		var names []string
@@ -114,13 +111,13 @@ func (h *harness) watch(ctx context.Context, timeout time.Duration) {
 			active, seen = time.Now(), activity
 		}
 		idle := time.Since(active) - timeout
-		if idle < stuckWithoutHandler {
+		if idle < p.stuckWithoutHandler {
 			continue
 		}
 		switch d := h.diagnose(ctx); {
-		case d.timer:
+		case d.timer, d.other && h.script.realTime():
 			active = time.Now()
-		case d.noHandler && !d.other || idle >= stuckAfter:
+		case d.noHandler && !d.other || idle >= p.stuckAfter:
 			h.abort(fmt.Errorf("%w:\n\t%s", errCannotFinish, strings.Join(d.lines, "\n\t")))
 		}
 	}
@@ -146,7 +143,11 @@ func (h *harness) diagnose(ctx context.Context) (d diagnosis) {
 			d.timer = d.timer || step.GetRetrying() > 0
 			for _, reason := range e.GetReasons() {
 				text := reason.GetText()
-				d.timer = d.timer || reason.GetUntilMs() > e.GetNowMs()
+				if due := reason.GetUntilMs() - e.GetNowMs(); h.script.realTime() && due > realPace.horizon.Milliseconds() {
+					text += " (too long for sdktest.RealTime)"
+				} else if due > 0 {
+					d.timer = true
+				}
 				switch reason.GetCode() {
 				case "DONE", "SKIPPED", "BLOCKED":
 					continue
