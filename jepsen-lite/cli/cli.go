@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/jepsen-lite/inside"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
@@ -58,7 +59,7 @@ Runs a workload, injects and heals faults, and checks what clients observed agai
 committed log.`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
-	root.AddCommand(runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(),
+	root.AddCommand(appCommand(prefix), runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(),
 		simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
 	root.AddCommand(faultCommands(prefix)...)
 	return root
@@ -169,6 +170,9 @@ func listCommand() *cobra.Command {
 			}
 			fmt.Fprintln(w, "\nFaults (--nemesis):")
 			for _, n := range nemesis.All() {
+				if n.Inside && !inside.Built || n.From != "" {
+					n.About += " [needs Go and a checkout]"
+				}
 				fmt.Fprintf(w, "  %-18s %s\n", n.Name, n.About)
 			}
 		},

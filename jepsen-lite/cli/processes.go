@@ -47,6 +47,7 @@ func nodeCommand() *cobra.Command {
 	c := cluster.Config{Version: "chaos", TrailingLogs: wholeLog}
 	var peers []string
 	var doors, kept, vitals, logStore, acks string
+	var repeat bool
 	var installFaults func(context.Context, *cluster.Config, walOpener) error
 	cmd := &cobra.Command{
 		Use: "node", Hidden: true, Args: cobra.NoArgs,
@@ -84,6 +85,9 @@ func nodeCommand() *cobra.Command {
 					return err
 				}
 			}
+			if repeat {
+				sandbox.RepeatTasks(&c)
+			}
 			own := func(fs vfs.FS) func(string) (cluster.LogStores, error) {
 				return withArchive(kept, cluster.WALLogsOn(fs, segmentBytes))
 			}
@@ -117,6 +121,7 @@ func nodeCommand() *cobra.Command {
 	f.StringVar(&doors, "doors", "", "proxies for the other nodes, as address=proxy,...")
 	f.StringVar(&vitals, "vitals", "", "file that receives the process's resource use twice a second")
 	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
+	f.BoolVar(&repeat, sandbox.RepeatFlag, false, "run some tasks twice, in a sandbox")
 	f.StringVar(&logStore, "log-store", "wal", "Raft log store of a new node")
 	f.StringVar(&kept, "archive", "", "directory for truncated log entries")
 	f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "log entries kept for lagging followers")

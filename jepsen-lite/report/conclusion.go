@@ -3,6 +3,8 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"io"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +53,10 @@ func Conclude(r Run) Conclusion {
 		c.Result, c.Sentence = Inconclusive, strings.Join(r.Invalid, "; ")
 	default:
 		c.Result, c.Sentence = Passed, fmt.Sprintf("all %d invariants that this run exercised held", checked)
+		if program, _, _ := strings.Cut(r.Again, " run "); len(r.Faults) == 0 {
+			c.Sentence += fmt.Sprintf(", but NO FAULT WAS INJECTED; to test failover, use `%s run --workload %s --nemesis kill-leader,kill-worker`",
+				program, r.Workload)
+		}
 	}
 	outage := "without progress, starting at " + seconds(r.Outage.Begin)
 	if len(r.Outage.Faults) > 0 {
@@ -69,7 +75,24 @@ func Conclude(r Run) Conclusion {
 		{Label: "jobs duplicated", Value: strconv.Itoa(n.Duplicated), Detail: "created twice for one submission", Bad: n.Duplicated > 0},
 		repeated,
 	}
+	if r.Jobs != nil {
+		c.Figures = append(c.Figures[:2], r.Jobs...)
+	}
 	return c
+}
+
+// PrintVerdict writes the invariants of a run and then its verdict, so that the verdict stays on the
+// screen. dir has the run's files.
+func PrintVerdict(w io.Writer, r Run, dir string) {
+	PrintInvariants(w, r.Verdicts)
+	c := Conclude(r)
+	fmt.Fprintf(w, "\n%s: %s\n", strings.ToUpper(c.Result), c.Sentence)
+	for _, f := range c.Figures {
+		fmt.Fprintf(w, "  %-17s %8s  %s\n", f.Label, f.Value, f.Detail)
+	}
+	fmt.Fprintf(w, "\nevidence:  %s\n", dir)
+	fmt.Fprintf(w, "report:    %s\n", filepath.Join(dir, "report.html"))
+	fmt.Fprintf(w, "again:     %s\n", r.Again)
 }
 
 // faultKinds counts faults by nemesis, in the order of their first injection.

@@ -28,6 +28,7 @@ var topics = []struct{ letters, title string }{
 	{"X", "Replication and storage"},
 	{"L", "Availability and process health"},
 	{"RUP", "Backups, upgrades and maintenance"},
+	{"Y", "Your application"},
 	{"", "Other"},
 }
 
@@ -73,7 +74,7 @@ func PrintInvariants(w io.Writer, verdicts []evidence.Verdict) {
 			}
 			fmt.Fprintf(w, "  %-3s %-8s %8d  %s\n", v.ID, mark, v.Count, v.Rule)
 			for _, line := range v.Violations {
-				fmt.Fprintf(w, "        %s\n", line)
+				fmt.Fprintf(w, "        %s\n", strings.ReplaceAll(line, "\n", "\n        "))
 			}
 		}
 	}

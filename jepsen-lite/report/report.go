@@ -3,6 +3,7 @@
 package report
 
 import (
+	"cmp"
 	_ "embed"
 	"html/template"
 	"os"
@@ -34,6 +35,9 @@ type Run struct {
 	Gaps        []timeline.Gap
 	Outage      timeline.Gap
 	Leaders     []timeline.Leader
+	// Title and Jobs replace Workload and Submissions for a run of the user's own application.
+	Title string
+	Jobs  []Figure
 }
 
 //go:embed page.html
@@ -114,6 +118,7 @@ func view(r Run, e *evidence.Evidence) *pageView {
 	if len(r.Nemeses) > 0 {
 		v.Title = "Workload " + r.Workload + " under " + strings.Join(r.Nemeses, ", ")
 	}
+	v.Title = cmp.Or(r.Title, v.Title)
 	v.Groups, v.Idle = byTopic(r.Verdicts)
 	if e.Load > 0 {
 		v.Overview, v.Pictures = draw(r, e)

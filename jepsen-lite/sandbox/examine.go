@@ -61,10 +61,38 @@ func (r *run) examine(ctx context.Context, acksFile string) error {
 		}
 	}
 	r.report.Repeats = checker.Repeats(replay.Entries)
-	return r.report.countJobs(string(acks), replay.Entries, func(id fsm.JobID) error {
+	err = r.report.countJobs(string(acks), replay.Entries, func(id fsm.JobID) error {
 		_, _, err := replay.Machine.JobHead(id)
 		return err
 	})
+	if err := errors.Join(err, r.listUnsuccessful(replay.Machine)); err != nil || r.App == nil {
+		return err
+	}
+	return r.judge(replay)
+}
+
+// listUnsuccessful finds the failed and unfinished jobs. A failed child is its parent's concern.
+func (r *run) listUnsuccessful(m *fsm.Machine) error {
+	v := m.View()
+	defer v.Close()
+	for after := (fsm.JobID{}); ; {
+		page, next, err := v.Jobs(fsm.JobFilter{}, after, 1000)
+		for _, j := range page {
+			text := fmt.Sprintf("job %s of %s", j.ID, j.Workflow)
+			switch {
+			case j.State == fsm.JobFailure && j.PartOf.IsZero():
+				if whole, _ := v.Job(j.ID); whole != nil && whole.Error != nil {
+					text += fmt.Sprintf(": %.300s", whole.Error.Err.GetMessage())
+				}
+				r.report.Failed = append(r.report.Failed, text)
+			case !j.State.Ended() && (r.settled.IsZero() || j.CreatedMS < r.settled.UnixMilli()):
+				r.report.Unfinished = append(r.report.Unfinished, text)
+			}
+		}
+		if after = next; err != nil || after.IsZero() {
+			return err
+		}
+	}
 }
 
 // hashes returns the state hash of each node at one log index.

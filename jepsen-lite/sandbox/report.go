@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/report"
 )
 
 // Fault is one injected fault and its effect.
@@ -30,6 +31,9 @@ type Report struct {
 	Lost         []string // IDs of the other acknowledged jobs that are missing
 	Divergences  []string // differences between the nodes
 	Exits        []string // nodes that exited by themselves
+
+	Failed, Unfinished []string    // descriptions of jobs
+	Verdict            *report.Run // nil without Config.App
 }
 
 // Err returns an error if the cluster broke a guarantee.
@@ -74,6 +78,7 @@ func (r *Report) Print(out io.Writer) {
 	if len(r.Lost) > 0 {
 		fmt.Fprintf(w, "  first lost jobs: %s\n", strings.Join(r.Lost[:min(len(r.Lost), 20)], " "))
 	}
+	fmt.Fprintf(w, "Failed jobs: %d; unfinished jobs: %d\n", len(r.Failed), len(r.Unfinished))
 	for _, line := range slices.Concat(r.Divergences, r.Exits) {
 		fmt.Fprintln(w, line)
 	}

@@ -1,5 +1,5 @@
 // Package sandbox runs a cluster under faults for the user's own workers and clients, which connect
-// to the nodes directly. It implements `fanfold dev --chaos`.
+// to the nodes directly. It implements `fanfold dev --chaos` and `fanfold chaos app`.
 package sandbox
 
 import (
@@ -10,9 +10,11 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -27,6 +29,7 @@ type Config struct {
 	Seed      uint64
 	Ready     func(apiAddresses []string)
 	Note      func(format string, args ...any)
+	App       *Application // nil: the user starts the application, and only nodes get faults
 }
 
 const (
@@ -42,15 +45,25 @@ type run struct {
 	client *sdk.Client
 	start  time.Time
 	report Report
+
+	// The rest is for Config.App.
+
+	workers        []*command
+	evidence       evidence.Evidence
+	exits, checked evidence.Verdict
+	settled        time.Time // later jobs have had no time to finish
 }
 
 // Run injects faults until ctx is done. It then heals the cluster, stops it and examines its log.
 func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	r := &run{Config: c, report: Report{Seed: c.Seed}}
 	acks := filepath.Join(c.Dir, "acknowledged.txt")
+	args := []string{"--" + AcksFlag, acks}
+	if c.App != nil {
+		args = append(args, "--"+RepeatFlag)
+	}
 	r.site, err = site.New(site.Config{
-		Dir: c.Dir, Nodes: len(c.Addresses) / 2, Addresses: c.Addresses, Command: c.Command,
-		NodeArgs: []string{"--" + AcksFlag, acks},
+		Dir: c.Dir, Nodes: len(c.Addresses) / 2, Addresses: c.Addresses, Command: c.Command, NodeArgs: args,
 	})
 	if err != nil {
 		return nil, err
@@ -67,10 +80,13 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	defer r.client.Close()
 	r.start = time.Now()
 	c.Ready(r.site.Addresses())
-	if err := r.injectFaults(ctx); err != nil {
+	disturb := r.injectFaults
+	if c.App != nil {
+		disturb = r.testApplication
+	}
+	if err := disturb(ctx); err != nil {
 		return nil, err
 	}
-	r.report.Duration = time.Since(r.start)
 	c.Note("Stopping the nodes and checking their logs.")
 	return &r.report, r.examine(context.WithoutCancel(ctx), acks)
 }
@@ -78,11 +94,17 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 // injectFaults draws everything from the seed, in an order that does not depend on timing. Each
 // round has every kind of fault once.
 func (r *run) injectFaults(ctx context.Context) error {
+	defer func() { r.report.Duration = time.Since(r.start) }()
 	names := []string{"kill-leader", "kill-one", "partition-leader", "partition-half"}
 	if runtime.GOOS != "windows" {
 		names = append(names, "pause-leader", "pause-one")
 	}
 	kinds, err := nemesis.Find(names)
+	pause := time.Second
+	if r.App != nil {
+		kinds, err = r.applicationFaults()
+		pause /= 2
+	}
 	if err != nil {
 		return err
 	}
@@ -90,9 +112,13 @@ func (r *run) injectFaults(ctx context.Context) error {
 	between := func(least, most time.Duration) time.Duration {
 		return least + time.Duration(random.Int64N(int64(most-least)))
 	}
-	for {
-		for _, i := range random.Perm(len(kinds)) {
-			if !wait.Sleep(ctx, between(time.Second, 3*time.Second)) {
+	for round := 0; ; round++ {
+		order := random.Perm(len(kinds))
+		if r.App != nil && round == 0 {
+			slices.Sort(order)
+		}
+		for _, i := range order {
+			if !wait.Sleep(ctx, between(pause, 3*pause)) {
 				return nil
 			}
 			if directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes {
@@ -112,9 +138,10 @@ func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Ran
 	step, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer cancel()
 	before, err := r.term(step)
-	if err != nil {
+	if err := errors.Join(err, r.reviveWorkers()); err != nil {
 		return err
 	}
+	struck := time.Since(r.start)
 	target, heal, err := kind.Strike(step, r.site, random)
 	if err != nil {
 		return err
@@ -126,7 +153,8 @@ func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Ran
 	var probing sync.WaitGroup
 	probing.Go(func() { fault.Unavailable = r.longestGap(step, faulty) })
 	wait.Sleep(ctx, length)
-	_, err = heal(step)
+	effect, err := heal(step)
+	r.evidence.Faults = append(r.evidence.Faults, evidence.Fault{Nemesis: kind.Name, Target: target, Begin: struck, End: time.Since(r.start), Effect: effect})
 	fault.Length = time.Since(began)
 	healed()
 	probing.Wait()
@@ -174,6 +202,7 @@ func (r *run) term(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 		if status, err := r.site.Status(ctx, leader); err == nil {
+			r.evidence.Samples = append(r.evidence.Samples, evidence.Sample{Node: leader.ID, Leader: status.GetLeaderId(), Term: status.GetTerm()})
 			return status.GetTerm(), nil
 		}
 	}

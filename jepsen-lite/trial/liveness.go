@@ -101,7 +101,7 @@ func (t *trial) strikeUntilEnd(working, ctx context.Context) error {
 	if err := t.prove(nem, err); err != nil {
 		return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)
 	}
-	t.Note("%6.1fs  healed: %s", t.history.Now().Seconds(), cmp.Or(effect, "no effect observed"))
+	t.Note("%6.1fs  fault over; its effect: %s", t.history.Now().Seconds(), cmp.Or(effect, "none observed"))
 	t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: t.history.Now(), Effect: effect})
 	t.evidence.Settled = append(t.evidence.Settled, progress(t.history.Ops(), begin, loaded, t.bound())...)
 	return nil

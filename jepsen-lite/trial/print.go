@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/history"
@@ -27,13 +25,5 @@ func (s *Summary) Print(w io.Writer) {
 			n.After.Sockets, n.Bytes["raft"]>>10, n.Bytes["state"]>>10)
 	}
 	fmt.Fprintf(w, "  %-15s stalled for at most %v\n", "test runner", s.Lag.Round(time.Millisecond))
-	report.PrintInvariants(w, s.Verdicts)
-	c := report.Conclude(s.Report())
-	fmt.Fprintf(w, "\n%s: %s\n", strings.ToUpper(c.Result), c.Sentence)
-	for _, f := range c.Figures {
-		fmt.Fprintf(w, "  %-17s %8s  %s\n", f.Label, f.Value, f.Detail)
-	}
-	fmt.Fprintf(w, "\nevidence:  %s\n", s.Dir)
-	fmt.Fprintf(w, "report:    %s\n", filepath.Join(s.Dir, "report.html"))
-	fmt.Fprintf(w, "again:     %s\n", s.Again)
+	report.PrintVerdict(w, s.Report(), s.Dir)
 }

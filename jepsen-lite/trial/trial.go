@@ -244,7 +244,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 			return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)
 		}
 		end := t.history.Now()
-		t.Note("%6.1fs  healed: %s", end.Seconds(), cmp.Or(effect, "no effect observed"))
+		t.Note("%6.1fs  fault over; its effect: %s", end.Seconds(), cmp.Or(effect, "none observed"))
 		t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{
 			Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect, Reachable: nem.Reachable,
 		})

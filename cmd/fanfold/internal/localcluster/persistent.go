@@ -3,10 +3,12 @@ package localcluster
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // nodesFile stores the nodes' addresses. A restarted cluster must reuse them, because its members
@@ -47,6 +49,9 @@ func createPersistent(dir string, n int, firstAPI, api, raft, file string) (*Clu
 		return nil, err
 	}
 	first := c.Nodes[0]
+	if api == "" && raft == "" && first.API == firstAPI {
+		useNextPorts(c.Nodes)
+	}
 	if api != "" {
 		first.API = api
 	}
@@ -69,4 +74,15 @@ func Several(dir string) bool { return exists(dir, nodesFile) && exists(dir, "n1
 func exists(path ...string) bool {
 	_, err := os.Stat(filepath.Join(path...))
 	return err == nil
+}
+
+// useNextPorts gives the nodes every second port after the first node's, where it is free, so that
+// the same FANFOLD_ADDR serves every run.
+func useNextPorts(nodes []*Node) {
+	first, err := netip.ParseAddrPort(nodes[0].API)
+	for i := 1; i < len(nodes) && err == nil; i++ {
+		if next := netip.AddrPortFrom(first.Addr(), first.Port()+uint16(2*i)).String(); child.Free(next) {
+			nodes[i].API = next
+		}
+	}
 }

@@ -210,7 +210,7 @@ func devEmbedded(ctx context.Context, a *cli.App, f devFlags, dir string) error 
 	return runNode(ctx, config, func() {
 		fmt.Fprintf(a.Out, "One node is running in this process.\n  API   %s\n  data  %s\n", api, dir)
 		stopSample = startSample(ctx, a, f, []string{api})
-		printNextSteps(a, []string{api}, f.open)
+		printNextSteps(a, []string{api}, f)
 	})
 }
 
@@ -239,7 +239,7 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 		fmt.Fprintf(a.Out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)
 	}
 	defer startSample(ctx, a, f, c.Addresses())()
-	printNextSteps(a, c.Addresses(), f.open)
+	printNextSteps(a, c.Addresses(), f)
 	ticker := time.NewTicker(500 * time.Millisecond)
 	defer ticker.Stop()
 	seen := make(map[string]bool)
@@ -258,21 +258,26 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	}
 }
 
-// printNextSteps prints the dashboard's URL and commands to try. At the default address these need
-// no FANFOLD_ADDR, because that node knows the leader.
-func printNextSteps(a *cli.App, addresses []string, open bool) {
+// printNextSteps prints the dashboard's URL and commands to try. These name all nodes, because users
+// kill some to see a failover.
+func printNextSteps(a *cli.App, addresses []string, f devFlags) {
+	if f.data == "" {
+		fmt.Fprintln(a.Out, "The data is temporary: jobs, schedules and limits are gone after a restart. --data DIR keeps them.")
+	}
 	prefix := ""
-	if addresses[0] != cli.DefaultAddress {
-		prefix = "FANFOLD_ADDR=" + strings.Join(addresses, ",") + " "
+	if all := strings.Join(addresses, ","); all != cli.DefaultAddress {
+		prefix = "FANFOLD_ADDR=" + all + " "
 	}
 	page := "http://" + addresses[0] + "/"
 	fmt.Fprintf(a.Out, "Dashboard: %s\n", page)
-	if open {
+	if f.open {
 		openBrowser(a, page)
 	}
-	fmt.Fprintf(a.Out, "Try in another terminal:\n  %s%s cluster status\n  %sgo run ./docs/examples/order\n"+
-		"Press Ctrl-C to stop.\n",
-		prefix, commandName(), prefix)
+	fmt.Fprintf(a.Out, "Try in another terminal:\n  %s%s cluster status\n", prefix, commandName())
+	if _, err := os.Stat("docs/examples/order"); err == nil {
+		fmt.Fprintf(a.Out, "  %sgo run ./docs/examples/order\n", prefix)
+	}
+	fmt.Fprintln(a.Out, "Press Ctrl-C to stop.")
 }
 
 // commandName returns the command with which the user started this binary.

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/report"
+	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
+)
+
+const maxAppWorkers = 100
+
+func appCommand(prefix []string) *cobra.Command {
+	app := new(sandbox.Application)
+	c := sandbox.Config{App: app}
+	cmd := &cobra.Command{
+		Use: "app --worker COMMAND [--load COMMAND] [--check COMMAND]", Short: "Chaos-test your own application", Args: cobra.NoArgs,
+		Long: `Runs three nodes and several copies of your worker, kills, freezes and redeploys both, and makes
+some tasks run twice. The commands are run by sh. They find the cluster in FANFOLD_ADDR, and share
+the empty directory FANFOLD_CHAOS_DIR.`,
+		Example: "  fanfold chaos app --worker './shop worker' --load './shop load' --check './shop audit'",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			switch {
+			case strings.TrimSpace(app.Worker) == "":
+				return errors.New("--worker is required: the command that runs your worker")
+			case app.Workers < 1 || app.Workers > maxAppWorkers:
+				return fmt.Errorf("invalid --workers %d: use 1 to %d", app.Workers, maxAppWorkers)
+			case app.Time <= 0 || app.Settle < 0:
+				return errors.New("--time must be positive, and --settle must not be negative")
+			}
+			c.Seed = cmp.Or(c.Seed, 1+rand.Uint64N(1<<32))
+			app.Again = fmt.Sprintf("%s app%s --seed %d", use(prefix), givenFlags(cmd), c.Seed)
+			return testApplication(cmd, c, prefix)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&app.Worker, "worker", "", "command that runs a worker until SIGTERM (required)")
+	f.StringVar(&app.Load, "load", "", "command that submits jobs; it is started once, and gets SIGTERM after --time")
+	f.StringVar(&app.Check, "check", "", "command that fails if the jobs had the wrong effects; it runs once they have finished")
+	f.IntVar(&app.Workers, "workers", 3, "number of worker processes")
+	f.DurationVar(&app.Time, "time", time.Minute, "duration of the faults")
+	f.DurationVar(&app.Settle, "settle", 2*time.Minute, "time allowed for jobs to finish after the faults")
+	f.BoolVar(&app.AllowFailed, "allow-failed", false, "pass even if jobs have failed")
+	f.BoolVar(&app.AllowUnfinished, "allow-unfinished", false, "pass even if jobs have not finished")
+	f.Uint64Var(&c.Seed, "seed", 0, "random seed of the faults (0: random, and printed)")
+	f.StringVar(&c.Dir, "dir", "", "directory for the run's artifacts (default: a new temporary directory)")
+	return cmd
+}
+
+// givenFlags returns the flags that repeat a run, quoted for a shell.
+func givenFlags(cmd *cobra.Command) (text string) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && f.Name != "seed" && f.Name != "dir" {
+			text += fmt.Sprintf(" --%s='%s'", f.Name, strings.ReplaceAll(f.Value.String(), "'", `'\''`))
+		}
+	})
+	return text
+}
+
+func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) error {
+	executable, err := os.Executable()
+	if err == nil {
+		c.Dir, err = runDir(c.Dir)
+	}
+	if err == nil {
+		c.Addresses, err = child.Ports(2 * 3)
+	}
+	if err != nil {
+		return &Error{CodeFailed, err}
+	}
+	c.Command = append([]string{executable}, prefix...)
+	c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
+	c.Ready = func(api []string) { c.Note("FANFOLD_ADDR=%s\nDashboard: http://%s/", strings.Join(api, ","), api[0]) }
+	found, err := sandbox.Run(cmd.Context(), c)
+	if err != nil {
+		return &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
+	}
+	report.PrintVerdict(cmd.OutOrStdout(), *found.Verdict, c.Dir)
+	switch verdict := report.Conclude(*found.Verdict); verdict.Result {
+	case report.Failed:
+		return &Error{CodeViolated, fmt.Errorf("the test has failed; the evidence is in %s", c.Dir)}
+	case report.Inconclusive:
+		return &Error{CodeInvalid, errors.New("the run is inconclusive: " + verdict.Sentence)}
+	}
+	return nil
+}

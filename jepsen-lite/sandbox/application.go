@@ -1,0 +1,158 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// Application is the shell commands of the user's application, which a run starts itself.
+type Application struct {
+	Worker      string
+	Load, Check string // may be ""
+	Workers     int
+	// Time is the duration of the faults, and Settle the limit on the wait for jobs afterward.
+	Time, Settle time.Duration
+	// Unless these are set, such a job fails the run.
+	AllowFailed, AllowUnfinished bool
+	// Again is the command that repeats the run.
+	Again string
+}
+
+// commandTimeout limits the check, and the start of the workers, which may have to be compiled.
+const commandTimeout = 5 * time.Minute
+
+func (r *run) appDir() string { return filepath.Join(r.Dir, "app") }
+
+// testApplication runs the workers and the load under faults, and then the check. An interruption
+// ends only the faults and the wait for jobs.
+func (r *run) testApplication(ctx context.Context) error {
+	r.exits = evidence.Verdict{ID: "Y1", Rule: "no worker exits by itself, and the load does not fail", Count: r.App.Workers}
+	defer func() {
+		for _, w := range r.workers {
+			w.kill()
+		}
+	}()
+	if err := r.startWorkers(ctx); err != nil {
+		return err
+	}
+	if err := r.loadUnderFaults(ctx); err != nil {
+		return err
+	}
+	r.Note("Waiting for the jobs to finish.")
+	for deadline := time.Now().Add(r.App.Settle); ; {
+		r.settled = time.Now()
+		if !r.hasRunningJobs(ctx) || time.Now().After(deadline) || !wait.Sleep(ctx, 200*time.Millisecond) {
+			break
+		}
+	}
+	return errors.Join(r.reviveWorkers(), r.check())
+}
+
+func (r *run) startWorkers(ctx context.Context) error {
+	if err := os.Mkdir(r.appDir(), 0o755); err != nil {
+		return err
+	}
+	r.Note("Starting the workers; their logs are in %s", r.Dir)
+	deadline := time.Now().Add(commandTimeout)
+	for i := range r.App.Workers { // in turn, so that only the first compiles or migrates anything
+		w, err := r.startCommand(fmt.Sprint("w", i+1), r.App.Worker)
+		if err != nil {
+			return err
+		}
+		r.workers = append(r.workers, w)
+		for r.sessionsOpened(ctx) <= uint64(i) {
+			switch {
+			case w.wait(ctx, 50*time.Millisecond):
+				return errors.New("the worker command must keep running, but " + w.failure())
+			case ctx.Err() != nil || time.Now().After(deadline):
+				return fmt.Errorf("%s has not connected: it must use the addresses in FANFOLD_ADDR, as sdk.FromEnv does", w.name)
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) sessionsOpened(ctx context.Context) uint64 {
+	status, _ := r.site.Status(ctx, r.site.Nodes[0])
+	return status.GetCounters().GetSessionsOpened()
+}
+
+func (r *run) loadUnderFaults(ctx context.Context) error {
+	if r.App.Load != "" {
+		load, err := r.startCommand("load", r.App.Load)
+		if err != nil {
+			return err
+		}
+		defer func() {
+			if !load.running() && load.err != nil {
+				r.exits.Violate(load.failure())
+			}
+			load.stop()
+		}()
+	}
+	r.start = time.Now()
+	probed, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var probing sync.WaitGroup
+	probing.Go(func() { r.probe(probed) })
+	defer probing.Wait()
+	defer stop()
+	faulty, cancel := context.WithTimeout(ctx, r.App.Time)
+	defer cancel()
+	return errors.Join(r.injectFaults(faulty), r.reviveWorkers())
+}
+
+// probe records when the cluster answers, since the user's clients keep no history.
+func (r *run) probe(ctx context.Context) {
+	for wait.Sleep(ctx, 50*time.Millisecond) {
+		begin := time.Since(r.start)
+		if _, err := r.client.KnownJobs(ctx); err == nil {
+			r.evidence.Ops = append(r.evidence.Ops, history.Op{Client: "probe", Kind: "read", Begin: begin, End: time.Since(r.start), Outcome: history.OK})
+		}
+	}
+}
+
+// hasRunningJobs also reports true if it cannot tell.
+func (r *run) hasRunningJobs(ctx context.Context) (running bool) {
+	err := r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListNamespaces(ctx, connect.NewRequest(new(apiv1.ListNamespacesRequest)))
+		if err == nil {
+			running = slices.ContainsFunc(res.Msg.GetNamespaces(), func(n *apiv1.Namespace) bool { return n.GetUnfinishedJobs() > 0 })
+		}
+		return err
+	})
+	return running || err != nil
+}
+
+// check runs while the nodes and workers are still up, so that it can ask them.
+func (r *run) check() error {
+	r.checked = evidence.Verdict{ID: "Y4", Rule: "the check command succeeds"}
+	if r.App.Check == "" {
+		return nil
+	}
+	check, err := r.startCommand("check", r.App.Check)
+	if err != nil {
+		return err
+	}
+	defer check.kill()
+	r.checked.Count = 1
+	if !check.wait(context.Background(), commandTimeout) {
+		r.checked.Violate(fmt.Sprintf("the check did not end within %v", commandTimeout))
+	} else if check.err != nil {
+		r.checked.Violate(check.failure())
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package sandbox
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+const (
+	// stopGrace is the time between SIGTERM and SIGKILL. It is Docker's default.
+	stopGrace = 10 * time.Second
+	// outputTail is how much of a command's output an error quotes.
+	outputTail = 1 << 10
+)
+
+// command is a user's shell command and all that it starts. Signals go to the whole process group,
+// because the worker is usually a child of `go run`, npm or a script.
+type command struct {
+	name, log string
+	cmd       *exec.Cmd
+	done      chan struct{} // closed when every process that has its output has ended
+	err       error         // valid after done
+}
+
+func (r *run) startCommand(name, line string) (*command, error) {
+	c := &command{name: name, log: filepath.Join(r.Dir, name+".log"), cmd: shell(line), done: make(chan struct{})}
+	log, err := os.OpenFile(c.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	output := struct{ io.Writer }{log} // not a file, so that Wait waits for the end of a pipe
+	c.cmd.Stdout, c.cmd.Stderr = output, output
+	// The user's shell may be set up for a real cluster, and for the data store of that.
+	c.cmd.Env = append(os.Environ(), "FANFOLD_CONTEXT=", "FANFOLD_TLS=", "FANFOLD_TOKEN=", "FANFOLD_WORKER_TOKEN=",
+		"FANFOLD_ADDR="+strings.Join(r.site.Addresses(), ","), "FANFOLD_DATA="+filepath.Join(r.Dir, "data"), "FANFOLD_CHAOS_DIR="+r.appDir())
+	if err := c.cmd.Start(); err != nil {
+		_ = log.Close()
+		return nil, err
+	}
+	go func() {
+		defer close(c.done)
+		defer log.Close()
+		c.err = c.cmd.Wait()
+	}()
+	return c, nil
+}
+
+func (c *command) running() bool {
+	select {
+	case <-c.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (c *command) wait(ctx context.Context, limit time.Duration) (ended bool) {
+	select {
+	case <-c.done:
+	case <-ctx.Done():
+	case <-time.After(limit):
+	}
+	return !c.running()
+}
+
+func (c *command) kill() {
+	c.signal(signalKill)
+	c.wait(context.Background(), time.Second) // a process that has left the group may keep the pipe
+}
+
+func (c *command) stop() {
+	c.signal(signalTerminate)
+	c.wait(context.Background(), stopGrace)
+	c.kill()
+}
+
+// failure describes the exit of a command that has ended.
+func (c *command) failure() string {
+	output, _ := os.ReadFile(c.log)
+	tail := strings.TrimSpace(strings.ToValidUTF8(string(output[max(0, len(output)-outputTail):]), ""))
+	return fmt.Sprintf("%s ended with %v: %s", c.name, c.cmd.ProcessState, tail)
+}

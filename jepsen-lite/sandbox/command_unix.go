@@ -1,0 +1,22 @@
+//go:build unix
+
+package sandbox
+
+import (
+	"os/exec"
+	"syscall"
+)
+
+const signalKill, signalTerminate, signalFreeze, signalThaw = syscall.SIGKILL, syscall.SIGTERM, syscall.SIGSTOP, syscall.SIGCONT
+
+func shell(line string) *exec.Cmd {
+	cmd := exec.Command("sh", "-c", line)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd
+}
+
+func (c *command) signal(s syscall.Signal) {
+	if c.running() { // otherwise another process may have its ID
+		_ = syscall.Kill(-c.cmd.Process.Pid, s)
+	}
+}

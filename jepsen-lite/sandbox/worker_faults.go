@@ -1,0 +1,83 @@
+package sandbox
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/site"
+	"golang.org/x/sync/errgroup"
+)
+
+// freezeTime exceeds the default lease, so that a worker wakes up with tasks that others have taken.
+const freezeTime = 17 * time.Second
+
+type healFunc = func(context.Context) (effect string, err error)
+
+// applicationFaults returns the faults of nodes and workers in the order of the first round, which
+// a short run does not finish.
+func (r *run) applicationFaults() ([]nemesis.Nemesis, error) {
+	nodes, err := nemesis.Find([]string{"kill-leader", "pause-leader", "rolling-restart", "partition-leader", "kill-one"})
+	if err != nil {
+		return nil, err
+	}
+	return []nemesis.Nemesis{
+		nodes[0], {Name: "kill-worker", Least: 300 * time.Millisecond, Most: 2 * time.Second, Strike: r.killWorker},
+		nodes[1], {Name: "deploy", Most: time.Second, Strike: r.deploy},
+		nodes[2], {Name: "freeze-worker", Least: freezeTime, Most: freezeTime + time.Second, Strike: r.freezeWorker},
+		nodes[3], nodes[4],
+	}, nil
+}
+
+func (r *run) restartWorker(i int) error {
+	next, err := r.startCommand(r.workers[i].name, r.App.Worker)
+	if err == nil {
+		r.workers[i] = next
+	}
+	return err
+}
+
+// reviveWorkers restarts the workers that have exited by themselves, as a supervisor would.
+func (r *run) reviveWorkers() error {
+	for i, w := range r.workers {
+		if w.running() {
+			continue
+		}
+		r.exits.Violate(w.failure())
+		if err := r.restartWorker(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) killWorker(_ context.Context, _ *site.Site, random *rand.Rand) (string, healFunc, error) {
+	i := random.IntN(len(r.workers))
+	r.workers[i].kill()
+	return r.workers[i].name, func(context.Context) (string, error) { return "restarted after SIGKILL", r.restartWorker(i) }, nil
+}
+
+func (r *run) freezeWorker(_ context.Context, _ *site.Site, random *rand.Rand) (string, healFunc, error) {
+	w := r.workers[random.IntN(len(r.workers))]
+	w.signal(signalFreeze)
+	return w.name, func(context.Context) (string, error) {
+		w.signal(signalThaw)
+		return "continued after SIGSTOP", nil
+	}, nil
+}
+
+// deploy replaces the workers in two waves, so that its length does not depend on their number.
+func (r *run) deploy(context.Context, *site.Site, *rand.Rand) (string, healFunc, error) {
+	wave := func(first int) error {
+		var replacing errgroup.Group
+		for i := first; i < len(r.workers); i += 2 {
+			replacing.Go(func() error {
+				r.workers[i].stop()
+				return r.restartWorker(i)
+			})
+		}
+		return replacing.Wait()
+	}
+	return "all workers", func(context.Context) (string, error) { return "restarted after SIGTERM", wave(1) }, wave(0)
+}
