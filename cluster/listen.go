@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -140,6 +141,7 @@ func (n *Node) newServer(handler http.Handler) *http.Server {
 		handler = api.Guard(handler)
 	}
 	server := newHTTPServer(handler)
+	server.ErrorLog = slog.NewLogLogger(n.logger.Handler(), slog.LevelWarn)
 	n.connections = capacity.NewConnections(n.cfg.plan())
 	server.ConnState = n.connections.ConnState
 	if n.secure == nil {

@@ -107,6 +107,7 @@ func scriptParams(dir string) testscript.Params {
 			"words":   scriptWords,
 			"edits":   scriptEdits,
 			"workers": scriptWorkers,
+			"catalog": scriptCatalog,
 			"tally":   scriptTally,
 
 			"receiver":   scriptReceiver,

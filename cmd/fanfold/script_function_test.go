@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
 
@@ -56,10 +58,25 @@ func shipFunction(file string) sdk.Registrable {
 
 // tally: runs a worker for tallyFunction until the script ends.
 func scriptTally(ts *testscript.TestScript, _ bool, _ []string) {
+	runWorker(ts, tallyFunction, doubleTask, shipFunction(ts.MkAbs("carrier")))
+}
+
+// catalog: runs a worker that registers two workflows and a task.
+func scriptCatalog(ts *testscript.TestScript, _ bool, _ []string) {
+	count := sdk.NewTask("count", func(_ context.Context, lines []string) (int, error) {
+		return len(strings.Fields(strings.Join(lines, " "))), nil
+	})
+	pattern := sdk.NewTask("pattern", func(_ context.Context, s data.Source[string]) (string, error) { return s.Inputs[0].Pattern, nil })
+	runWorker(ts, pattern,
+		sdk.NewWorkflow("words", func(in sdk.Ref[[]string]) sdk.Ref[int] { return sdk.Then(in, count) }),
+		sdk.NewWorkflow("twice", func(in sdk.Ref[[]string]) sdk.Ref[int] { return sdk.Then(sdk.Then(in, count), doubleTask) }))
+}
+
+func runWorker(ts *testscript.TestScript, units ...sdk.Registrable) {
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{ts.Getenv("FANFOLD_ADDR")}})
 	ts.Check(err)
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
-	worker.Register(tallyFunction, doubleTask, shipFunction(ts.MkAbs("carrier")))
+	worker.Register(units...)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- worker.Run(ctx) }()

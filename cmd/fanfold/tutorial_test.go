@@ -26,7 +26,7 @@ var (
 
 // TestTutorial types the shell blocks of docs/tutorial.md into one shell in an empty directory,
 // and checks the output blocks. It differs from a reader in using free ports and a tenth of the
-// files, and in building within this module; the quickstart's test covers go get.
+// files, and in building within this module; the quickstart's test covers a new one.
 func TestTutorial(t *testing.T) {
 	for _, program := range []string{"sh", "awk", "grep", "seq"} {
 		if _, err := exec.LookPath(program); err != nil {

@@ -36,7 +36,7 @@ const layers = `
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
 	fsm, dag/fuzz                       <  fsm/golden
 	fsm, cluster                        <  fsm/fsmtest
-	sdk                                 <  docs/examples
+	sdk, sdk/embedded                   <  docs/examples
 	sdk                                 <  cmd/fanfold-peer
 	sdk, cluster, sdk/sdktest, docs/examples  <  jepsen-lite
 	jepsen-lite                         <  cmd/fanfold

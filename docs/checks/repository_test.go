@@ -29,6 +29,7 @@ const (
 // assets are the patterns of the files that may be binary, or as large as maxAssetBytes.
 var assets = []string{
 	"cluster/zones/zoneinfo.zip",
+	"docs/chaos-report.png",
 	"docs/dashboard.png",
 	"fsm/kernel/testdata/logs/version?.zip",
 	"sdk/data/internal/text/testdata/0.python.?sv",

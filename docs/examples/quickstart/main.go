@@ -1,5 +1,5 @@
-// Command quickstart is the README's program. It counts words in a map-reduce job, as both worker
-// and client. Start `fanfold dev`, then `go run ./docs/examples/quickstart`.
+// Command quickstart is the README's program. It counts words in a map-reduce job, on an embedded
+// node: `go run ./docs/examples/quickstart`.
 package main
 
 import (
@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"log"
 	"strings"
-	"sync"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/embedded"
 )
 
 var (
@@ -28,20 +28,18 @@ var (
 )
 
 func main() {
-	ctx, stop := context.WithCancel(context.Background())
-	client, err := sdk.NewClient(sdk.FromEnv()) // FANFOLD_ADDR, or 127.0.0.1:7400
+	ctx := context.Background()
+	node, err := embedded.Open("fanfold-data", embedded.Config{})
 	check(err)
-	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
+	defer node.Close() // waits for the worker
+	worker := sdk.NewWorker(node.Client(), sdk.WorkerConfig{})
 	worker.Register(words)
-	var working sync.WaitGroup
-	working.Go(func() { check(worker.Run(ctx)) })
-	job, err := words.Submit(ctx, client, []string{"to be", "or not to be"})
+	go worker.Run(ctx)
+	job, err := words.Submit(ctx, node.Client(), []string{"to be", "or not to be"})
 	check(err)
 	total, err := job.Await(ctx)
 	check(err)
 	fmt.Println(total, "words") // 6 words
-	stop()                      // shut the worker down gracefully
-	working.Wait()
 }
 
 func check(err error) {

@@ -27,6 +27,16 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual((await ask("ListJobs")).jobs, undefined);
   });
 
+  test("lists, starts and schedules by name", async (t) => {
+    const { ff, ask } = node.client(t);
+    await ff.worker([ff.task("double", (n) => 2 * n)]).ready();
+    assert.deepEqual(await ff.workflows(), [{ name: "double", task: true, workers: 1 }]);
+    assert.equal(await (await ff.registered("double").add(4)).result(), 8);
+    await ff.registered("double").schedule("yearly", 5, { cron: "@yearly" });
+    assert.equal(await ff.job((await ask("TriggerSchedule", { name: "yearly" })).id).result(), 10);
+    await assert.rejects(ff.registered("dubble").add(1), { code: "NOT_FOUND", message: /did you mean "double"/ });
+  });
+
   test("runs jobs by priority, and otherwise in the order of their calls", async (t) => {
     const { ff, work } = node.client(t);
     const seen = [];
