@@ -28,8 +28,8 @@ describe("a client", { concurrency: true }, () => {
   });
 
   test("lists, starts and schedules by name", async (t) => {
-    const { ff, ask } = node.client(t);
-    await ff.worker([ff.task("double", (n) => 2 * n)]).ready();
+    const { ff, work, ask } = node.client(t);
+    await work([ff.task("double", (n) => 2 * n)]).ready();
     assert.deepEqual(await ff.workflows(), [{ name: "double", task: true, workers: 1 }]);
     assert.equal(await (await ff.registered("double").add(4)).result(), 8);
     await ff.registered("double").schedule("yearly", 5, { cron: "@yearly" });
