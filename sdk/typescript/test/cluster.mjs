@@ -9,6 +9,9 @@ import { Fanfold } from "fanfold";
 
 for (const name of ["ADDR", "TLS", "TOKEN", "WORKER_TOKEN", "CONTEXT"]) delete process.env[`FANFOLD_${name}`];
 
+// The runner ends a file that times out with SIGTERM, and then waits for any node that outlives it.
+process.on("SIGTERM", () => process.exit(143));
+
 /** Waits until `check` returns something, and returns that. */
 export async function until(check) {
   for (const end = Date.now() + 90_000; Date.now() < end; await sleep(20)) {
