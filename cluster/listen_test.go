@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -54,7 +55,7 @@ func serveBehindTLS(t *testing.T, s *transport.TLS, any bool) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: Config{AnyClient: any}, secure: s, api: listener}
+	n := &Node{cfg: Config{AnyClient: any}, secure: s, api: listener, logger: slog.New(slog.DiscardHandler)}
 	n.server = n.newServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "served") }))
 	done := make(chan error, 1)
 	go func() { done <- n.serveSecure() }()

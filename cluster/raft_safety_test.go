@@ -442,3 +442,30 @@ func TestTransfer_ReportsItsOutcomeOnASlowDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestRaft_AFollowerWithinTheLogGetsEntriesInsteadOfASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w, leader, hooks := hookedWorld(t, ids...)
+		late, i := w.others(leader, ids...)[0], leader.instance.Load()
+		setHook(&hooks[leader.id].send, func(to string, q *raft.AppendEntriesRequest) error {
+			if to == late && q.LeaderCommitIndex > 0 { // only Raft's own requests have one
+				return io.ErrClosedPipe
+			}
+			return nil
+		})
+		for range 2*entriesPerRequest + 1 {
+			if err := i.raft.Barrier(0).Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		term, last := i.raft.CurrentTerm(), i.raft.LastIndex()
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(w.address(leader.id))}
+		var response raft.InstallSnapshotResponse
+		err := i.transport.InstallSnapshot(raft.ServerID(late), w.address(late),
+			&raft.InstallSnapshotRequest{RPCHeader: header, Term: term, LastLogIndex: last, LastLogTerm: term}, &response, nil)
+		if got := w.nodes[late].instance.Load().raft.LastIndex(); err != nil || !response.Success || got != last {
+			t.Errorf("%v, %+v; the follower has %d of %d entries", err, response, got, last)
+		}
+	})
+}

@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"fmt"
-	"io"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,7 +20,7 @@ func (i *instance) wrapTransport(t raft.Transport) (raft.Transport, error) {
 		return nil, fmt.Errorf("cluster: the Raft transport %T does not support pre-votes", t)
 	}
 	return &serialTransport{
-		Transport: t, preVote: preVote, written: i.store.Written, catchUps: i.catchUps, rounds: i.rounds,
+		Transport: t, preVote: preVote, written: i.store.Written, entry: i.store.GetLog, catchUps: i.catchUps, rounds: i.rounds,
 		addresses: &i.addresses, stillCandidate: i.stillCandidate, awaitFollower: i.awaitFollower,
 		followers: i.followers, term: i.gate.Term, leads: i.leads, self: i.conf.LocalID, transferTimeout: i.conf.ElectionTimeout,
 	}, nil
@@ -37,6 +37,7 @@ type serialTransport struct {
 	raft.Transport
 	preVote        raft.WithPreVote
 	written        func(committed uint64) uint64
+	entry          func(index uint64, into *raft.Log) error
 	catchUps       *replica.CatchUps
 	rounds         *raftadapter.Rounds
 	addresses      *raftadapter.AddressOverrides
@@ -48,6 +49,8 @@ type serialTransport struct {
 	leads           func() bool
 	self            raft.ServerID
 	transferTimeout time.Duration
+
+	transfers sync.Map // by follower: a semaphore for InstallSnapshot
 }
 
 func (t *serialTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
@@ -133,64 +136,6 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 	}
 	if err == nil && resp.Success && args.PrevLogEntry > 0 {
 		t.catchUps.Reached(id, last, committed)
-	}
-	return err
-}
-
-// InstallSnapshot sends a snapshot only in the request's term. In a later one, the state may
-// include entries of a term that the receiver does not know yet.
-//
-// A follower whose acknowledgments were lost may already have the snapshot's last entry. It gets no
-// snapshot, since it may have to reject one (see checkNoLaterMembers), and continues from its own log.
-func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
-	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if args.Term != t.term() {
-		return raft.ErrLeadershipLost
-	}
-	probe := &raft.AppendEntriesRequest{
-		RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: args.LastLogIndex, PrevLogTerm: args.LastLogTerm,
-	}
-	var probed raft.AppendEntriesResponse
-	err := t.addresses.CallVerified(id, target, &probed.RPCHeader, func(at raft.ServerAddress) error {
-		return t.Transport.AppendEntries(id, at, probe, &probed)
-	})
-	switch {
-	case err != nil:
-	case probed.Success:
-		*resp = raft.InstallSnapshotResponse{RPCHeader: probed.RPCHeader, Term: probed.Term, Success: true}
-	default:
-		err = t.sendSnapshot(id, target, args, resp, data)
-	}
-	if err == nil && resp.Success {
-		t.catchUps.Begin(id, args.LastLogIndex)
-	}
-	return err
-}
-
-// After a failed transfer, the leader pauses for snapshotBackoff times its duration. Otherwise a
-// follower that has no room would keep it reading its whole state.
-const (
-	snapshotBackoff    = 9
-	maxSnapshotBackoff = 10 * time.Minute
-)
-
-func (t *serialTransport) sendSnapshot(id raft.ServerID, target raft.ServerAddress,
-	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
-	began, snapshot := time.Now(), data.(*replica.Outgoing)
-	if args.Size, err = snapshot.Start(); err != nil {
-		return err
-	}
-	err = t.addresses.Call(id, target, func(at raft.ServerAddress) error {
-		return t.Transport.InstallSnapshot(id, at, args, resp, data)
-	})
-	if err == nil || resp.Term == 0 { // without a response, the cause was not the follower's disk
-		return err
-	}
-	_ = snapshot.Close()
-	until := time.Now().Add(min(snapshotBackoff*time.Since(began), maxSnapshotBackoff))
-	// A follower that restarts may have been repaired.
-	for time.Now().Before(until) && t.leads() && args.Term == t.term() && t.followers.Reachable(id) {
-		time.Sleep(t.transferTimeout / 10)
 	}
 	return err
 }
