@@ -123,7 +123,8 @@ var commands = []command{
 	feature(inOrder, (*fsmpb.Command).GetDeleteNamespace, namespaces.In, namespaces.Tx.DeleteNamespace).since(meta.VersionNamespaces),
 
 	// Signals and approval links.
-	feature(deferrable, (*fsmpb.Command).GetSendSignal, signals.In, signals.Tx.SendSignal).since(meta.VersionSignals),
+	feature(deferrable, (*fsmpb.Command).GetSendSignal, namespaces.In, namespaces.Tx.SendSignal).since(meta.VersionSignals),
+	feature(deferrable, (*fsmpb.Command).GetPurgeReplies, signals.In, signals.Tx.PurgeReplies).since(meta.VersionAccounts),
 	feature(deferrable, (*fsmpb.Command).GetCreateLink, signals.In, signals.Tx.CreateLink).since(meta.VersionSignals),
 	feature(inOrder, (*fsmpb.Command).GetUseLink, signals.In, signals.Tx.UseLink).since(meta.VersionSignals),
 }

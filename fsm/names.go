@@ -240,6 +240,7 @@ const (
 	// VersionAtMostOnce is the version from which tasks may run at most once, and releases may say that
 	// a task has not started.
 	VersionAtMostOnce = meta.VersionAtMostOnce
+	VersionAccounts   = meta.VersionAccounts
 	VersionCatalog    = meta.VersionCatalog
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds

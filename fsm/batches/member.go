@@ -199,6 +199,11 @@ func (t Tx) advance(b *batch) {
 func (t Tx) submitCallback(b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
 	id := job.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
+	if t.Since(meta.VersionStableIDs) {
+		if stable, ok := submit.StableID(t.Core(), b.id, "batch "+callbackNames[callback]); ok {
+			id = stable
+		}
+	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(&fsmpb.JobOptions{CallScope: cb.CallScope})
 	record.Must(err)
 	a := submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{

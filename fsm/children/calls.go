@@ -13,7 +13,9 @@ import (
 // The calls of a durable function are child jobs too. Package journal decides when they start and
 // takes their outcomes; these methods give it the rules that all children share.
 
-// NewCallID returns the ID for the child job of a call.
+// NewCallID returns an ID for the child job of a call.
+//
+// Deprecated: Use ChildID, whose result survives a restore.
 func (t Tx) NewCallID(j *job.Job, at record.TaskRef) record.JobID { return t.newID(j, at) }
 
 // CreateCall creates the child job of a call, with the options o.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
@@ -13,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -34,7 +36,11 @@ func (t Tx) StepWaits(j *job.Job, i uint32) {
 	switch c := workflow.Child(t.Core(), ref); {
 	case WrittenOff(t, ref):
 		t.collect(j, i)
-	case c == nil && t.DiskPaused():
+	case c == nil && !t.MayStart(j, 0):
+		if s := &j.Steps[i]; j.StableIDs && t.Get(record.KeyChild(ref)) != nil { // createChild will not see the purged child
+			s.Epoch = min(s.Epoch+1, job.MaxEpoch)
+			j.Touch(i)
+		}
 		t.Del(record.KeyChild(ref)) // FireMany starts a step that has no link
 		t.HoldTimer(record.DutyMany, ref)
 	case c == nil:
@@ -145,6 +151,10 @@ func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, e
 	}
 	queues, _ := g.Reach()
 	if i := slices.IndexFunc(queues, func(q string) bool { return !slices.Contains(scope, q) }); i >= 0 {
+		if t.Since(meta.VersionAccounts) {
+			return nil, fmt.Errorf("the queue %s is outside the scope of the token that submitted the job, or of its function's worker: use one of %s",
+				queues[i], refusal.Truncate(strings.Join(scope, ", "), 1024))
+		}
 		return nil, fmt.Errorf("the plan uses the queue %s, which is outside the scope of the token that submitted the job", queues[i])
 	}
 	return plan, nil
@@ -159,7 +169,12 @@ func (t Tx) createChild(j *job.Job, at record.TaskRef, graph, input []byte) erro
 	if err != nil {
 		return err
 	}
-	id, depth := t.newID(j, at), j.Opts.Depth+1
+	// A child that replaces a purged one needs other keys, because that one may have been compensated.
+	var replaced []byte
+	if j.StableIDs && j.Round > 0 {
+		replaced = slices.Clone(t.Get(record.KeyChild(at)))
+	}
+	id, depth := t.ChildID(j, at, "child "+string(replaced), at.Shard), j.Opts.Depth+1
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
 	err = fmt.Errorf(t.StoredText(
 		"child jobs are nested %d deep, the maximum: make the plans less recursive",
@@ -170,7 +185,9 @@ func (t Tx) createChild(j *job.Job, at record.TaskRef, graph, input []byte) erro
 			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS, Unique: key,
 		})
 	}
-	if err != nil {
+	if err != nil && replaced != nil {
+		t.Set(record.KeyChild(at), replaced)
+	} else if err != nil {
 		t.Del(record.KeyChild(at))
 	}
 	return err
@@ -189,7 +206,22 @@ func lockOf(o *dag.Options, input []byte) (*fsmpb.Unique, error) {
 	return &fsmpb.Unique{Key: key, OnConflict: fsmpb.Unique_WAIT, SharedScope: o.LockScope}, nil
 }
 
-// newID returns the ID for a new child.
+// MayStart reports whether the disks and the quotas allow a step of j, which has the given number of
+// unfinished children, to start another. A quota always allows the first, because the parent counts
+// toward it too and could otherwise never finish.
+func (t Tx) MayStart(j *job.Job, unfinished uint64) bool {
+	return !t.DiskPaused() && (unfinished == 0 || !t.AtQuota(j.Namespace))
+}
+
+// ChildID returns the ID for a new child. Name and path tell it from the other children of its step.
+func (t Tx) ChildID(j *job.Job, at record.TaskRef, name string, path ...uint64) record.JobID {
+	if id, ok := submit.StableIDIn(t.Core(), j, name, append(path, uint64(at.Step), uint64(j.Steps[at.Step].Epoch))...); ok {
+		return id
+	}
+	return t.newID(j, at)
+}
+
+// newID returns an ID for a child that cannot have a stable one.
 func (t Tx) newID(j *job.Job, at record.TaskRef) record.JobID {
 	cause := []string{"child", string(j.ID[:]), strconv.Itoa(int(at.Step)), strconv.Itoa(int(j.Round))}
 	if at.Shard > 0 {

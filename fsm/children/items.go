@@ -76,7 +76,7 @@ func (t Tx) FireMany(ref record.TaskRef) {
 // item is left.
 func (t Tx) advance(j *job.Job, ref record.TaskRef, m *Many) {
 	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && t.mayAdd(j, m) {
+	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && t.MayStart(j, m.Live) {
 		if t.Spent() {
 			workflow.AdvanceChildren(t.Core(), ref)
 			return
@@ -104,12 +104,6 @@ func (t Tx) advance(j *job.Job, ref record.TaskRef, m *Many) {
 	} else if m.Next < m.Total && t.DiskPaused() {
 		t.HoldTimer(record.DutyMany, ref)
 	}
-}
-
-// mayAdd reports whether the disks and the quotas allow another child job. A quota always allows
-// the first child, because the parent counts toward it too and could otherwise never finish.
-func (t Tx) mayAdd(j *job.Job, m *Many) bool {
-	return !t.DiskPaused() && (m.Live == 0 || !t.AtQuota(j.Namespace))
 }
 
 func (t Tx) finish(j *job.Job, ref record.TaskRef, m *Many) {

@@ -128,15 +128,42 @@ func (v View) NotUndone() (n uint64, err error) {
 	defer record.Catch(&err)
 	left := deadScan
 	v.Disk.Scan([]byte{record.TagDead}, []byte{record.TagDead + 1}, func(k, b []byte) bool {
-		if e := decodeDead(k, b); strings.HasSuffix(e.workflow, job.CompensationSuffix) {
-			if jobID := v.Disk.Get(record.KeyJob(e.id)); jobID != nil && len(job.DecodeJob(e.id, bytes.Clone(jobID)).Opts.GetUndoOf()) > 0 {
-				n++
-			}
+		if v.isCompensation(decodeDead(k, b)) {
+			n++
 		}
 		left--
 		return left > 0
 	})
 	return n, nil
+}
+
+func (v View) isCompensation(e *deadJob) bool {
+	if !strings.HasSuffix(e.workflow, job.CompensationSuffix) {
+		return false
+	}
+	b := v.Disk.Get(record.KeyJob(e.id))
+	return b != nil && len(job.DecodeJob(e.id, bytes.Clone(b)).Opts.GetUndoOf()) > 0
+}
+
+// maxCompensationReads limits the records that FailedCompensations looks up, of each kind.
+const maxCompensationReads = 1000
+
+// FailedCompensations returns the newest compensation jobs in a namespace's dead-letter queue, and
+// the dead jobs for which none could be created. The message of those says why.
+func (v View) FailedCompensations(namespace string) (failed, missing []DeadView, err error) {
+	err = v.eachDead(namespace, DeadToken{}, func(e *deadJob, scanned int) bool {
+		if v.isCompensation(e) {
+			failed = append(failed, v.dead(e))
+		} else if scanned <= maxCompensationReads {
+			if u := job.ReadCompensation(v.Disk, e.id); u != nil && u.State == job.CompensationStuck && u.By.IsZero() {
+				d := v.dead(e)
+				d.Message = u.Why
+				missing = append(missing, d)
+			}
+		}
+		return scanned < deadScan && len(failed) < maxCompensationReads
+	})
+	return failed, missing, err
 }
 
 // RedriveView is a redrive as users see it.

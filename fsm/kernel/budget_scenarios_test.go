@@ -126,6 +126,22 @@ var scenarios = withSamples(map[string]scenario{
 		_, grants := w.startedJobs()
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: grants[0].Session}}})
 	},
+	"announce_workflows": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
+		c := &fsmpb.AnnounceWorkflows{Session: grants[0].Session, Release: make([]byte, 16)}
+		for i := range scenarioJobs {
+			c.Workflows = append(c.Workflows, &fsmpb.Workflow{Name: fmt.Sprint(w.name("w"), i)})
+		}
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_AnnounceWorkflows{AnnounceWorkflows: c}})
+	},
+	"purge_replies": func(w *fixture) []*fsmpb.Command {
+		w.all(each(w.listening(), func(id record.JobID) *fsmpb.Command {
+			c := fsmtest.Signal(id, "", "k", "2")
+			c.GetSendSignal().Request = true
+			return c
+		})...)
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_PurgeReplies{PurgeReplies: &fsmpb.PurgeReplies{Namespace: "default"}}})
+	},
 	"set_prefetch": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		w.worker(1, "t")

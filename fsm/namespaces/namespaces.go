@@ -68,6 +68,7 @@ func (t Tx) Flush() {
 
 // Check compares the namespaces in memory with those that are stored.
 func (c Checker) Check() {
+	c.checkStorage()
 	stored, m := 0, memoryOf(c.M)
 	c.M.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := m.all[parseNamespace(k)]

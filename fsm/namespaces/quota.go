@@ -8,12 +8,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
 )
 
 // Quota limits a namespace's share of the cluster. A zero field means no limit.
 type Quota struct {
 	Jobs     uint64 // unfinished jobs
-	Bytes    uint64 // total size of the inputs and results of all its jobs
+	Bytes    uint64 // total size of the inputs, results and replies of all its jobs
 	Rate     uint64 // submissions per period; all of them may arrive in one burst
 	PeriodMS int64  // the period of Rate
 	Slots    uint64 // tasks that run at a time, enforced by a concurrency limit
@@ -233,6 +234,38 @@ func (t Tx) checkRate(n *namespace) *refusal.Refusal {
 func (t Tx) AtQuota(name string) bool {
 	n, s := t.all()[name], t.M.FindSpace(name)
 	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
+}
+
+// SendSignal is signals.Tx.SendSignal, but rejects a new request while replies alone fill a quota of
+// bytes. Jobs that fill it are no reason to: they may need the request in order to finish.
+func (t Tx) SendSignal(c *fsmpb.SendSignal) txn.Answer {
+	if c.Request && t.repliesFillQuota(c.Namespace) && signals.In(t.Tx).IsNewRequest(c) {
+		r := refusal.New(refusal.CodeOverBudget,
+			"stored replies fill the quota of bytes: free them with `fanfold namespace purge-replies %s`, or raise the quota", c.Namespace)
+		r.RetryAfterMS = retryMS
+		return txn.Answer{Refusal: r}
+	}
+	return signals.In(t.Tx).SendSignal(c)
+}
+
+// repliesFillQuota reports whether a namespace's replies fill its own quota or the cluster's.
+func (t Tx) repliesFillQuota(name string) bool {
+	quota := uint64(quotaMax)
+	if n := t.all()[name]; n != nil && n.Bytes > 0 {
+		quota = n.Bytes
+	}
+	if b := t.M.ClusterQuota(); b != nil && b.Budget.Bytes > 0 {
+		quota = min(quota, b.Budget.Bytes)
+	}
+	s := t.M.FindSpace(name)
+	if s == nil || s.Total.Bytes < quota {
+		return false
+	}
+	var replies uint64
+	for _, id := range s.Queues {
+		replies += t.M.QueueByID(id).ReplyBytes
+	}
+	return replies >= quota
 }
 
 // Deleting rejects a command that would start work in a namespace that is being deleted.

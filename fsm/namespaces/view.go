@@ -15,6 +15,7 @@ type NamespaceView struct {
 	Name      string
 	Quota     Quota
 	Used      dispatch.Usage // unfinished jobs, and the bytes of all jobs
+	Replies   uint64         // the part of those bytes that replies take
 	Ended     uint64         // jobs that have ended
 	Running   uint64         // tasks that are running
 	Waiting   uint64
@@ -29,7 +30,7 @@ type NamespaceView struct {
 
 // Empty reports whether the namespace contains nothing, has no quota and is not being deleted.
 func (v *NamespaceView) Empty() bool {
-	return v.Used.Jobs+v.Ended+v.Workers+v.Schedules+v.Webhooks+v.Batches == 0 && !v.Bounded && !v.Deleting
+	return v.Used.Jobs+v.Replies+v.Ended+v.Workers+v.Schedules+v.Webhooks+v.Batches == 0 && !v.Bounded && !v.Deleting
 }
 
 // Namespaces lists the namespaces that have jobs, workers or quotas, sorted by name.
@@ -57,6 +58,7 @@ func (v View) Namespaces() (all []NamespaceView, err error) {
 		n := viewOf(q.Namespace)
 		n.Used.Jobs += q.Live.Jobs
 		n.Used.Bytes += q.Stored()
+		n.Replies += q.ReplyBytes
 		n.Running += q.Started
 		n.Waiting += q.Pending
 		for _, ended := range q.Ended {

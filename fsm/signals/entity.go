@@ -89,7 +89,10 @@ func (t Tx) startNext(j *job.Job, in *inbox) {
 	}
 	kept := new(fsmpb.SubmitJob)
 	record.Must(proto.Unmarshal(b, kept))
-	id := job.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
+	id, stable := submit.StableIDIn(t.Core(), j, "next "+string(in.next[:]))
+	if !stable {
+		id = job.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
+	}
 	c := proto.CloneOf(kept)
 	c.Job, c.Namespace = id[:], j.Namespace
 	if len(c.Graph) == 0 {

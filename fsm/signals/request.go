@@ -119,13 +119,21 @@ func (t Tx) conclude(id record.KeyHash, q *Request, outcome RequestState) {
 }
 
 // FireRequest deletes the outcome of a request.
-func (t Tx) FireRequest(id record.KeyHash) { t.Del(keyRequest(id)) }
+func (t Tx) FireRequest(id record.KeyHash) {
+	if t.Since(meta.VersionAccounts) {
+		if q := t.request(id); q != nil {
+			t.uncountReply(q)
+		}
+	}
+	t.Del(keyRequest(id))
+}
 
 // DropRequestIn deletes the outcome of a request, if it belongs to the namespace. The argument
 // stored is its record. Precondition: the namespace has no jobs and no buffered signals left.
 func (t Tx) DropRequestIn(namespace string, id record.KeyHash, stored []byte) {
 	if q := decodeRequest(stored); q.Namespace == namespace && q.State != RequestPending {
 		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+		t.uncountReply(q)
 		t.Del(keyRequest(id))
 	}
 }
@@ -200,9 +208,11 @@ func (t Tx) Reply(j *job.Job, replies []*fsmpb.Reply) {
 		q.Reason = ""
 		if e := r.Rejection; e != nil {
 			q.ErrorType, q.Reason, q.Value = strings.Clone(e.Type), strings.Clone(e.Message), []byte(e.Details)
+			t.countReply(j, q)
 			t.conclude(id, q, RequestRejected)
 		} else {
 			q.Value = bytes.Clone(r.Value)
+			t.countReply(j, q)
 			t.conclude(id, q, RequestReplied)
 		}
 	}

@@ -37,10 +37,11 @@ type Request struct {
 	place    uint64         // Invariant: nonzero exactly while Job lists the request as unanswered
 	until    int64          // Invariant: nonzero exactly if there is an outcome, which is deleted then
 	waiter   record.TaskRef // the function that waits for the outcome; zero if none
+	account  uint32         // the queue in whose usage Value counts; 0 if none
 }
 
 func (q *Request) encode() []byte {
-	e := record.NewEncoder(len(q.Namespace) + len(q.Value) + len(q.ErrorType) + len(q.Reason) + 48)
+	e := record.NewEncoder(len(q.Namespace) + len(q.Value) + len(q.ErrorType) + len(q.Reason) + 96)
 	e.Str(q.Namespace)
 	e.Byte(byte(q.State))
 	e.Raw(q.Job[:])
@@ -50,8 +51,11 @@ func (q *Request) encode() []byte {
 	e.Bool(q.consumed)
 	e.Uint(q.place)
 	e.Int(q.until)
-	if !q.waiter.Job.IsZero() {
+	if !q.waiter.Job.IsZero() || q.account != 0 {
 		e.Raw(record.AppendRef(nil, q.waiter))
+	}
+	if q.account != 0 {
+		e.Uint(uint64(q.account))
 	}
 	return e
 }
@@ -64,6 +68,9 @@ func decodeRequest(b []byte) *Request {
 	q.consumed, q.place, q.until = d.Bool(), d.Uint(), d.Int()
 	if len(d.B) > 0 {
 		q.waiter, _ = record.ParseRef(d.Raw(record.RefBytes))
+	}
+	if len(d.B) > 0 {
+		q.account = d.U32()
 	}
 	d.Bad = d.Bad || q.State > RequestDropped
 	d.End()
@@ -155,7 +162,7 @@ func (c Checker) checkRequests() {
 	if n := c.scanFifo(prefixAllQueuedRequests()).count; n != e.queuedRequests {
 		c.Bad("%d buffered signals are marked as requests, and %d are", n, e.queuedRequests)
 	}
-	pending := 0
+	pending, stored := 0, map[uint32]uint64{}
 	c.M.Stored().Scan([]byte{record.TagRequest}, []byte{record.TagRequest + 1}, func(k, v []byte) bool {
 		id, q, want := record.KeyHash(k[1:]), decodeRequest(v), 0
 		if q.State == RequestPending {
@@ -164,11 +171,17 @@ func (c Checker) checkRequests() {
 			c.Timers[string(record.KeyTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)}))] = true
 		}
 		pending += want
+		stored[q.account] += uint64(len(q.Value))
 		if e.requests[id] != want {
 			c.Bad("the request %x is %s, and is listed %d times", id, q.State, e.requests[id])
 		}
 		return true
 	})
+	for _, q := range c.M.AllQueues()[1:] {
+		if q.ReplyBytes != stored[q.ID] {
+			c.Bad("queue %s has %d bytes of replies and says %d", q.Name, stored[q.ID], q.ReplyBytes)
+		}
+	}
 	if pending != len(e.requests) {
 		c.Bad("%d requests are pending, and %d are listed", pending, len(e.requests))
 	}

@@ -218,3 +218,44 @@ func TestRequest_IsAPlainSignalBelowVersion6(t *testing.T) {
 		t.Fatal("a request was stored")
 	}
 }
+
+func TestReplies_CountTowardTheQuotaUntilTheyArePurged(t *testing.T) {
+	s, job := newScenario(t, meta.Version), fsmtest.JobID("a")
+	s.do(fsmtest.Submit("a", server(t), "0"),
+		&fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: "default", Bytes: new(uint64(2000))}}})
+	ask := func(key string) record.KeyHash {
+		id := s.call(job, key, 1)
+		s.do(replying(fsmtest.Complete(s.next("1"), "true"), id, strings.Repeat("7", 1000)))
+		return id
+	}
+	wantBytes := func(want uint64) {
+		t.Helper()
+		v := s.M.View()
+		defer v.Close()
+		n, _ := v.Namespace("default")
+		stored, _ := v.Storage(t.Context(), "default")
+		if n.Replies != want || n.Used.Bytes/1000 != want/1000 || stored["replies"]/1000 != want/1000 {
+			t.Fatalf("the namespace has %+v and stores %v, want %d bytes of replies", n, stored, want)
+		}
+	}
+	old := ask("old")
+	s.wait(5000)
+	young := ask("young")
+	wantBytes(2000)
+	s.Refused(fsmtest.Submit("b", server(t), "0"), refusal.CodeOverBudget)
+	s.Refused(asRequest("third", send(job, "go", 1)), refusal.CodeOverBudget)
+	s.call(job, "young", 1) // a repetition stores nothing
+
+	for _, namespace := range []string{"other", "default"} {
+		wantBytes(2000)
+		s.do(&fsmpb.Command{Kind: &fsmpb.Command_PurgeReplies{PurgeReplies: &fsmpb.PurgeReplies{Namespace: namespace, MinAgeMs: 4000}}})
+	}
+	wantBytes(1000)
+	s.call(job, "old", 1)
+	s.outcome(old, "UNANSWERED", "purged")
+	s.outcome(young, "REPLIED", "777")
+	ask("third")
+	s.wait(dayMS)
+	wantBytes(0)
+	s.CheckColdReplica()
+}

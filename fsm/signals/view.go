@@ -74,3 +74,22 @@ func (v View) SignalLimits() []meta.LimitUse {
 		{Name: "bytes of buffered signals", Used: a.bytes, Limit: subjectBytesMax},
 	}
 }
+
+// InboxBytes returns the size of a job's buffered signals if the key and value are those of its
+// inbox, and otherwise 0.
+func (v View) InboxBytes(key, value []byte) (n uint64) {
+	if bytes.Equal(key, keyInbox(record.JobID(key[1:]))) {
+		for _, q := range decodeInbox(value).queues {
+			v.Disk.Scan(q.prefix(), record.PrefixEnd(q.prefix()), func(k, b []byte) bool { n += uint64(len(k) + len(b)); return true })
+		}
+	}
+	return n
+}
+
+// SubjectNamespace returns the namespace of a subject, or "" if that was not stored.
+func (v View) SubjectNamespace(h record.KeyHash) string {
+	if b := v.Disk.Get(keySubject(h)); b != nil {
+		return decodeSubjectIndex(b).namespace
+	}
+	return ""
+}

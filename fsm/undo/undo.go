@@ -162,7 +162,10 @@ func (t Tx) start(j *job.Job, u *job.Compensation, lost []bool) {
 	u.State = job.CompensationRunning
 	u.Why = ""
 	u.Partial = lost != nil
-	u.By = job.DerivedID(t.Wall, cause...)
+	var stable bool
+	if u.By, stable = submit.StableIDIn(t.Core(), j, "undo", uint64(u.Count)); !stable {
+		u.By = job.DerivedID(t.Wall, cause...)
+	}
 	if err == nil {
 		err = submit.SubmitDerived(t.Core(), j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
 	}

@@ -156,3 +156,19 @@ func LineOf(r job.Reader, j *job.Job, workflow string) (l Line, waits bool) {
 	}
 	return l, k.Next == j.ID
 }
+
+// WaitingBehind returns how many jobs wait for the key under which a job's family runs.
+func WaitingBehind(r job.Reader, j *job.Job, workflow string) (n uint64) {
+	var h record.KeyHash
+	if copy(h[:], j.Opts.TopKey); j.Opts.Unique != nil {
+		h = UniqueHash(j.Namespace, workflow, j.Opts.Unique)
+	}
+	k := readKey(r, h)
+	if k == nil {
+		return 0
+	}
+	if !k.Next.IsZero() {
+		n++
+	}
+	return n + k.queue.count
+}

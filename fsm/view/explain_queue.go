@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -84,7 +85,7 @@ func limitText(l LimitFull, partition string) string {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		return fmt.Sprintf("%s is at its concurrency limit of %d running attempts", where, l.Limit.GetN())
 	default:
-		return fmt.Sprintf("%s is at its rate limit of %d attempts per %d ms", where, l.Limit.GetN(), l.Limit.GetPeriodMs())
+		return fmt.Sprintf("%s is at its rate limit of %d attempts per %v", where, l.Limit.GetN(), time.Duration(l.Limit.GetPeriodMs())*time.Millisecond)
 	}
 }
 
@@ -131,8 +132,12 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 			kind, w.Queue, positionText(w))
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text + listed("; the workers are ", hosts) + x.trialHint(host)})
 	case left == 0:
-		text := fmt.Sprintf("all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue",
-			slots, len(serving), kind, w.Queue, positionText(w))
+		workers := fmt.Sprintf("%d workers that run", len(serving))
+		if len(serving) == 1 {
+			workers = "one worker that runs"
+		}
+		text := fmt.Sprintf("all %d slots on the %s task %s in queue %s are busy; position %s in the queue",
+			slots, workers, kind, w.Queue, positionText(w))
 		text += listed("; the workers are ", serving)
 		text += listed("; workers with handlers that ignore their timeout: ", stuck)
 		text += listed("; workers that are isolating tasks after a crash: ", hosts)

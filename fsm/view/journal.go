@@ -115,13 +115,31 @@ func (v View) JournalValue(w io.Writer, id record.JobID, step string, n uint64) 
 	if n < 1 || n > job.ReadJournal(v.Disk, j.Ref(i)).Count {
 		return noSuchEntry(id, n)
 	}
-	value := job.ReadEntry(v.Disk, j.Ref(i), n).Value
+	e := job.ReadEntry(v.Disk, j.Ref(i), n)
+	value := e.Value
+	if e.Queued != nil { // a replay compares inputs, and there is no child job to read it from
+		value = e.Queued.Input
+	}
 	if value.Size() == 0 {
 		return refusal.New(refusal.CodeNotFound, "entry %d of job %s has no value", n, id)
 	}
 	doc := job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: id, Graph: g}.Value(value)
 	_, err = io.Copy(w, io.NewSectionReader(doc, 0, doc.Size()))
 	return err
+}
+
+// QueueOfStep returns the queue of a job's named step. The name "" stands for its first function, or
+// its only step.
+func (v View) QueueOfStep(id record.JobID, name string) (queue string, err error) {
+	defer record.Catch(&err)
+	i, err := v.Step(id, name)
+	if err != nil {
+		_, _, i, err = v.function(id, name)
+	}
+	if err != nil {
+		return "", err
+	}
+	return v.StoredGraph(job.GraphOf(v.Disk.MustGet(record.KeyJob(id)))).Steps[i].Options.WithDefaults().Queue, nil
 }
 
 func noSuchEntry(id record.JobID, n uint64) error {

@@ -25,6 +25,7 @@ type Queue struct {
 	Tag             uint64                  // Partition.Tag for tasks without a fairness key
 	Live            Usage                   // unfinished jobs
 	Ended           [len(EndedStates)]Usage // ended jobs that are still stored
+	ReplyBytes      uint64                  // the stored replies of its jobs, which outlive them
 	dirty           bool
 
 	Control *QueueSettings // stored in a separate record; nil: nothing is set
@@ -66,8 +67,11 @@ func (q *Queue) Encode() []byte {
 		e.Uint(n.Jobs)
 		e.Uint(n.Bytes)
 	}
-	if q.noPrefetchTasks > 0 { // optional: usually zero, and absent from older records
+	if q.noPrefetchTasks > 0 || q.ReplyBytes > 0 { // optional: usually zero, and absent from older records
 		e.Uint(q.noPrefetchTasks)
+	}
+	if q.ReplyBytes > 0 {
+		e.Uint(q.ReplyBytes)
 	}
 	return e
 }
@@ -89,6 +93,9 @@ func DecodeQueue(id uint32, b []byte) *Queue {
 	}
 	if len(d.B) > 0 {
 		q.noPrefetchTasks = d.Uint()
+	}
+	if len(d.B) > 0 {
+		q.ReplyBytes = d.Uint()
 	}
 	d.End()
 	return q

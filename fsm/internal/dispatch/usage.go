@@ -27,9 +27,9 @@ var EndedStates = [...]record.JobState{record.JobSuccess, record.JobFailure, rec
 // EndedTally returns the usage of the queue's jobs that ended in state s.
 func (q *Queue) EndedTally(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
 
-// Stored returns the bytes of all jobs of the queue, unfinished or ended.
+// Stored returns the bytes of all jobs of the queue, unfinished or ended, and of their replies.
 func (q *Queue) Stored() uint64 {
-	n := q.Live.Bytes
+	n := q.Live.Bytes + q.ReplyBytes
 	for i := range q.Ended {
 		n += q.Ended[i].Bytes
 	}
@@ -76,13 +76,25 @@ func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 	n.TouchQueue(q)
 }
 
-// ResetUsage sets all counts of jobs, bytes and unfinished steps to zero, for a recount.
+// AddReplyBytes is AddUsage for replies.
+func (n *Registry) AddReplyBytes(q *Queue, bytes int64) {
+	q.ReplyBytes += uint64(bytes)
+	q.Space.Total.change(0, bytes)
+	n.Total.change(0, bytes)
+	n.TouchQueue(q)
+}
+
+// ResetUsage sets all counts of jobs, their bytes and unfinished steps to zero, for a recount.
 func (n *Registry) ResetUsage() {
 	n.Total = Usage{}
 	for _, q := range n.Queues[1:] {
 		q.Live, q.Space.Total = Usage{}, Usage{}
 		clear(q.Ended[:])
 		n.TouchQueue(q)
+	}
+	for _, q := range n.Queues[1:] {
+		q.Space.Total.Bytes += q.ReplyBytes
+		n.Total.Bytes += q.ReplyBytes
 	}
 	for _, k := range n.Kinds[1:] {
 		k.LiveSteps = 0

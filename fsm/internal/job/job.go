@@ -25,6 +25,7 @@ type Job struct {
 	HasViews       bool // a task has published a view (worker/publish.go)
 	InputChanged   bool // the input of the job or of a task was changed after submission
 	NoPrefetch     bool // its steps with a crash limit of 1 are not prefetched; from VersionAnnounce
+	StableIDs      bool // its family started from VersionStableIDs on; see submit.StableID
 	CreatedMS      int64
 	NotBefore      int64 // the earliest start; 0 = at once. A wall time if ByWall is set
 	FinishedMS     int64

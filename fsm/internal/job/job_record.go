@@ -107,6 +107,7 @@ func GraphOf(b []byte) (h record.GraphHash) {
 const (
 	jobLogged = 1 << iota
 	jobByWall
+	jobStableIDs
 	jobHasPauseRecord = 1 << 4
 	jobHasViews       = 1 << 5
 	jobInputChanged   = 1 << 6
@@ -119,6 +120,9 @@ func (j *Job) flags() (f byte) {
 	}
 	if j.ByWall {
 		f |= jobByWall
+	}
+	if j.StableIDs {
+		f |= jobStableIDs
 	}
 	if j.HasPauseRecord {
 		f |= jobHasPauseRecord
@@ -137,7 +141,7 @@ func (j *Job) flags() (f byte) {
 
 func (j *Job) setFlags(f byte) {
 	j.Logged, j.ByWall, j.HasPauseRecord, j.HasViews = f&jobLogged != 0, f&jobByWall != 0, f&jobHasPauseRecord != 0, f&jobHasViews != 0
-	j.InputChanged, j.NoPrefetch = f&jobInputChanged != 0, f&jobNoPrefetch != 0
+	j.InputChanged, j.NoPrefetch, j.StableIDs = f&jobInputChanged != 0, f&jobNoPrefetch != 0, f&jobStableIDs != 0
 }
 
 // Block returns the steps of block n. Block 0 is stored in the job's main record.

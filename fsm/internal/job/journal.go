@@ -58,6 +58,14 @@ type Journal struct {
 	Unexpected bool
 	Hold       *Hold        // set while it is in the list OfferHeld
 	Failing    *FailingStep // nil unless a step has failed since the last entry
+
+	// These fields are zero before meta.VersionAccounts.
+	Queued      []uint64 // the calls in Running that have no child job yet, ascending
+	QueuedBytes uint64   // the sum of their QueuedCall.Size
+	CutCalls    uint64   // how many calls retries have removed; part of the IDs of later ones
+	// Leftover is the number of entries after Count that a retry has cut off, and that are still to
+	// be deleted. They count in Bytes, QueuedBytes and Undoable until then.
+	Leftover uint64
 }
 
 // Hold says why a function waits for other code.
@@ -78,7 +86,7 @@ type FailingStep struct {
 	MaxAttempts uint32 // of its own policy; 0 if it has none
 }
 
-// The bits of a stored header's flags. Each of the last three announces further fields.
+// The bits of a stored header's flags. Each of the last four announces further fields.
 const (
 	journalStopped = 1 << iota
 	journalAwaitsRoom
@@ -87,6 +95,7 @@ const (
 	journalWait
 	journalHold
 	journalFailing
+	journalQueue
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -122,7 +131,8 @@ func (h *Journal) Encode() []byte {
 	e.Uints(h.Awaited)
 	var flags byte
 	hasCounts := h.CallsBelow|h.Seen|uint64(h.Offers) != 0
-	for bit, set := range [...]bool{h.Stopped, h.AwaitsRoom, h.Strict, h.Unexpected, hasCounts, h.Hold != nil, h.Failing != nil} {
+	hasQueue := uint64(len(h.Queued))|h.QueuedBytes|h.CutCalls|h.Leftover != 0
+	for bit, set := range [...]bool{h.Stopped, h.AwaitsRoom, h.Strict, h.Unexpected, hasCounts, h.Hold != nil, h.Failing != nil, hasQueue} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -148,6 +158,12 @@ func (h *Journal) Encode() []byte {
 		e.Int(x.SinceMS)
 		e.Uint(uint64(x.MaxAttempts))
 	}
+	if hasQueue {
+		e.Uints(h.Queued)
+		e.Uint(h.QueuedBytes)
+		e.Uint(h.CutCalls)
+		e.Uint(h.Leftover)
+	}
 	return e
 }
 
@@ -168,6 +184,9 @@ func DecodeJournal(b []byte) *Journal {
 	}
 	if flags&journalFailing != 0 {
 		h.Failing = &FailingStep{Name: d.Str(), Occurrence: d.Uint(), SinceMS: d.Int(), MaxAttempts: d.U32()}
+	}
+	if flags&journalQueue != 0 {
+		h.Queued, h.QueuedBytes, h.CutCalls, h.Leftover = d.Uints(), d.Uint(), d.Uint(), d.Uint()
 	}
 	d.End()
 	return h

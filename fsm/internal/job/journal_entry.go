@@ -64,7 +64,20 @@ type Entry struct {
 	Request record.KeyHash // EntryReply
 	TookMS  int64          // EntryStep: the duration of its last attempt; 0 if unknown
 	Copied  bool           // a fork has taken it over, and does not compensate it
+
+	Queued *QueuedCall // EntryCall, while it waits for a quota
 }
+
+// QueuedCall is what the child job of a call is created from.
+type QueuedCall struct {
+	Graph   []byte
+	Input   Value
+	Options []byte
+	Scope   []string // of the token of the function's worker
+}
+
+// Size returns what a queued call adds to the size of its job.
+func (c *QueuedCall) Size() uint64 { return c.Input.Size() + uint64(len(c.Graph)+len(c.Options)) }
 
 // Case is one alternative of an EntryFirst: an earlier call or timer, or a signal.
 type Case struct {
@@ -145,9 +158,15 @@ func (x *Entry) Encode() []byte {
 		e.Raw(x.Request[:])
 		e.Raw(x.Child[:])
 	}
-	if x.TookMS != 0 || x.Copied {
+	if x.TookMS != 0 || x.Copied || x.Queued != nil {
 		e.Int(x.TookMS)
 		e.Bool(x.Copied)
+	}
+	if c := x.Queued; c != nil {
+		e.Bytes(c.Graph)
+		encodeValue(&e, c.Input)
+		e.Bytes(c.Options)
+		e.Strs(c.Scope)
 	}
 	return e
 }
@@ -180,6 +199,9 @@ func DecodeEntry(b []byte) *Entry {
 	if len(d.B) > 0 && !d.Bad {
 		x.TookMS, x.Copied = d.Int(), d.Bool()
 		x.Undoable = x.Undoable && !x.Copied
+	}
+	if len(d.B) > 0 && !d.Bad {
+		x.Queued = &QueuedCall{Graph: d.Bytes(), Input: decodeValue(d), Options: d.Bytes(), Scope: d.Strs()}
 	}
 	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryReply
 	d.End()

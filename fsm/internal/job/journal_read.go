@@ -154,6 +154,8 @@ func (x *Entry) Describe() string {
 		return fmt.Sprintf("the %s from job %s", x.Name, x.Child)
 	case x.Kind == EntryReply:
 		return "the " + x.Name
+	case x.Queued != nil:
+		return fmt.Sprintf("call %s (not started, because the quota of jobs is reached)", x.Name)
 	case x.Kind == EntryCall && !x.Child.IsZero():
 		return fmt.Sprintf("call %s (child job %s)", x.Name, x.Child)
 	}

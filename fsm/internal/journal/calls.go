@@ -27,10 +27,8 @@ const errorCallFailed = "fanfold.CallFailed"
 
 // call is a child job to be created.
 type call struct {
-	number  uint64
-	graph   []byte
-	input   job.Value
-	options []byte
+	number uint64
+	job.QueuedCall
 }
 
 // scope returns the queues that both the job's submitter and the function's worker may use. It is
@@ -68,10 +66,10 @@ func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.G
 	return encoded, g, nil
 }
 
-// startCall creates the child job of an entry that has just been appended. If that is not possible,
-// the call fails.
-func (f function) startCall(c call, scope []string) {
-	if err := f.createChild(c, scope); err != nil {
+// startCall creates the child job of a call in the journal with the header h. If that is not
+// possible, the call fails.
+func (f function) startCall(h *job.Journal, c call) {
+	if err := f.createChild(h, c); err != nil {
 		e := f.entry(c.number)
 		e.Child, e.Undoable = record.JobID{}, false
 		f.finishCall(c.number, e, job.Value{}, callError(err))
@@ -82,31 +80,31 @@ func callError(err error) *fsmpb.Error {
 	return &fsmpb.Error{Type: errorCallFailed, Message: refusal.Truncate(err.Error(), 4<<10)}
 }
 
-func (f function) createChild(c call, scope []string) error {
-	graph, g, err := f.decodeGraph(c.graph, scope)
+func (f function) createChild(h *job.Journal, c call) error {
+	graph, g, err := f.decodeGraph(c.Graph, c.Scope)
 	if err != nil {
 		return err
 	}
-	asked, err := job.ParseOptions(c.options)
+	asked, err := job.ParseOptions(c.Options)
 	if err != nil {
 		return fmt.Errorf("the options cannot be read: %w", err)
 	}
 	if u := asked.Unique; u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.OnConflict != fsmpb.Unique_WAIT) {
 		return errors.New("the unique key of a call must have the conflict policy wait")
 	}
-	input := c.input.Inline
-	if c.input.Blob != nil { // the child gets a copy; the upload expires
-		if input, err = job.ReadAll(f.t.SourceFor(f.j, f.t).Value(c.input)); err != nil {
+	input := c.Input.Inline
+	if c.Input.Blob != nil { // the child gets a copy; the upload expires
+		if input, err = job.ReadAll(f.t.SourceFor(f.j, f.t).Value(c.Input)); err != nil {
 			return err
 		}
 	}
 	all, at := children.In(f.t), f.link(c.number)
 	e := f.entry(c.number)
-	e.Child, e.Undoable = all.NewCallID(f.j, at), g.Compensable()
+	e.Child, e.Undoable = all.ChildID(f.j, at, "call "+e.Name, e.Occurrence, h.Run, h.CutCalls), g.Compensable()
 	f.put(c.number, e)
-	o := &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(scope)}
+	o := &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(c.Scope)}
 	if f.t.Since(meta.VersionHolds) {
-		o.StartInMs = asked.StartInMs
+		o.StartInMs = max(0, asked.StartInMs-(f.t.Now-e.StartedMS)) // it may have been queued
 	}
 	return all.CreateCall(f.j, at, e.Child, graph, input, o)
 }
@@ -175,6 +173,9 @@ func (f function) finishCall(n uint64, e *job.Entry, v job.Value, failure *fsmpb
 	if failure != nil && e.HandledBy != 0 {
 		children.In(f.t).WriteOffCall(f.link(n), failure)
 	}
+	if len(h.Queued) > 0 {
+		f.t.SetTimerSoon(record.DutyMany, f.ref)
+	}
 	f.advance(h)
 }
 
@@ -196,6 +197,10 @@ func (f function) cancelCall(n, length uint64) {
 	case e.Kind != job.EntryCall || e.HandledBy != 0:
 	case e.Finished():
 		f.markHandled(n, length)
+	case e.Queued != nil:
+		f.dropBlob(f.dequeue(n, e).Input)
+		e.HandledBy = length
+		f.finishCall(n, e, job.Value{}, &fsmpb.Error{Type: "fanfold.JobCanceled", Message: "the call was canceled before it started"})
 	default:
 		e.HandledBy = length
 		f.put(n, e)
@@ -235,7 +240,7 @@ func (f function) stop() {
 // for the function's next write, because until the function runs its job may be queued for a key.
 func (f function) resumeCalls(calls []uint64) {
 	for _, n := range calls {
-		if h := f.header(); h.Runs(n) && !h.Stopped { // retrying one child can end another
+		if h := f.header(); h.Runs(n) && !h.Stopped && !isQueued(h, n) { // retrying one child can end another
 			f.resumeCall(n)
 		}
 	}

@@ -23,6 +23,9 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		if len(h.Running) > 0 && (h.Stopped && tk.State == record.TaskWaiting && tk.Seq != 0 || !h.Stopped && j.State.Ended()) {
 			c.Bad("function %s is %s, and its calls are stopped: %v", ref, tk.State, h.Stopped)
 		}
+		if h.Leftover > 0 && !aboutToAdvance(c, ref) {
+			c.Bad("nothing deletes the %d entries that were cut from function %s", h.Leftover, ref)
+		}
 		if tk.State == record.TaskWaiting && j.State != record.JobPaused {
 			checkWait(c, ref, h, tk)
 		}
@@ -40,10 +43,16 @@ func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bo
 		}
 		e := job.DecodeEntry(v)
 		got.Bytes += e.Size()
+		if e.Queued != nil {
+			got.QueuedBytes += e.Queued.Size()
+		}
 		switch {
+		case got.Count > h.Count && !e.Finished():
 		case e.Kind == job.EntryCall && !e.Finished():
 			got.Running = append(got.Running, got.Count)
-			if live {
+			if e.Queued != nil {
+				got.Queued = append(got.Queued, got.Count)
+			} else if live {
 				checkRunning(c, ref, e)
 			}
 		case e.Undoable:
@@ -51,7 +60,8 @@ func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bo
 		}
 		return true
 	})
-	if got.Count != h.Count || got.Bytes != h.Bytes || got.Undoable != h.Undoable || !slices.Equal(got.Running, h.Running) {
+	if got.Count != h.Count+h.Leftover || got.Bytes != h.Bytes || got.Undoable != h.Undoable || !slices.Equal(got.Running, h.Running) ||
+		got.QueuedBytes != h.QueuedBytes || !slices.Equal(got.Queued, h.Queued) {
 		c.Bad("the entries of function %s add up to %+v, and its header says %+v", ref, got, *h)
 	}
 }

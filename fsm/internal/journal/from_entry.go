@@ -39,8 +39,8 @@ func RetryJob(t *kernel.Tx, c *fsmpb.RetryJob) txn.Answer {
 		h = f.header()
 		t.TallyOut(j)
 		f.truncate(h, keep, true)
-		t.TallyIn(j)
 		f.reopen(h)
+		t.TallyIn(j)
 		payload.DropCheckpoints(t.Core(), f.ref, f.task())
 	}
 	return a

@@ -179,7 +179,7 @@ func (h *history) write(a *attempt) (ends bool) {
 	cmd := a.write(c)
 	answers := h.apply(cmd, cmd).Answers
 	if r := answers[0].Refusal; r != nil {
-		if r.Code != refusal.CodeStale && r.Code != refusal.CodeCanceled {
+		if r.Code != refusal.CodeStale && r.Code != refusal.CodeCanceled && r.Code != refusal.CodeOverloaded {
 			h.T.Fatalf("%v: %v", cmd, r)
 		}
 		h.apply(fsmtest.Release(a.Grant))
@@ -201,6 +201,7 @@ func (h *history) operate() {
 	other := fsmtest.Signal(id, "", "", "1")
 	other.GetSendSignal().Name = "other"
 	all = append(all, other, other, fsmtest.OpenWorker(fmt.Sprint("w", h.Index), 100, "f", "t"))
+	all = append(all, quota(h.r.Uint64N(3)))
 	all = append(all, h.fromEntry(id)...)
 	h.apply(all[h.r.IntN(len(all))])
 }
@@ -263,7 +264,7 @@ func TestRandomHistories(t *testing.T) {
 				h.Now += h.r.Int64N(10) + h.r.Int64N(10)/9*1000
 				switch n := h.r.IntN(10); {
 				case i%70 == 0:
-					h.apply(fsmtest.Submit(fmt.Sprint("j", i), h.graphs[1+h.r.IntN(len(h.graphs)-1)], "1"))
+					h.apply(quota(0), fsmtest.Submit(fmt.Sprint("j", i), h.graphs[1+h.r.IntN(len(h.graphs)-1)], "1"), quota(seed%2))
 				case n < 6 && len(h.attempts) > 0:
 					h.work()
 				default:
@@ -316,7 +317,8 @@ func TestWrite_RejectsBadInputAndChangesNothing(t *testing.T) {
 	if n := h.Count(record.TagData); n != 0 {
 		t.Errorf("%d keys were written", n)
 	}
-	a.count = 1
+	h.Accepted(h.Apply(a.write(records(good))))
+	a.sequence++
 	h.Refused(a.write(&fsmpb.WriteJournal{}), refusal.CodeConflict)
 }
 

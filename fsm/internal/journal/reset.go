@@ -1,13 +1,16 @@
 package journal
 
 import (
+	"math"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -33,26 +36,80 @@ func (f function) continueAsNew(input job.Value) {
 }
 
 // truncate removes the entries after the first keep, and reports whether they have consumed a
-// signal. With putBack, those signals return to the job's inbox. The caller saves the header.
-// Precondition: the job is not counted in its queue's usage.
+// signal. With putBack, those signals return to the job's inbox, which can take several log entries.
+// The caller saves the header. Precondition: the job is not counted in its queue's usage.
 func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed bool) {
-	for ; h.Count > keep; h.Count-- {
-		e := f.entry(h.Count)
+	if !putBack { // the leftover of a retry has signals to return
+		f.deleteLeftover(h, true, math.MaxInt)
+	}
+	if keep < h.Count {
+		h.Count, h.Leftover = keep, h.Leftover+h.Count-keep
+	}
+	removed := func(n uint64) bool { return n > keep }
+	h.Running, h.Queued, h.Awaited = slices.DeleteFunc(h.Running, removed), slices.DeleteFunc(h.Queued, removed), nil
+	if putBack && f.t.Since(meta.VersionAccounts) && f.soleReceiver() {
+		return f.deleteLeftover(h, true, cutBudget())
+	}
+	return f.deleteLeftover(h, putBack, math.MaxInt)
+}
+
+// cutBudget is the part of an entry's budget that one cut may use. It moves about 8 MB of signals.
+func cutBudget() int { return max(1, *txn.EntryBudget/4) }
+
+// soleReceiver reports whether no other step of the job takes signals. The function cannot write
+// until all of its signals have returned, but another step would get them out of order.
+func (f function) soleReceiver() bool {
+	g := f.j.Plan.Graph
+	return len(g.FunctionSteps()) == 1 && !slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Kind == dag.StepSignal })
+}
+
+// deleteLeftover deletes the entries that truncate has cut off, from the last, until it has spent
+// the budget. A timer then continues.
+func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (consumed bool) {
+	f.j.Dirty = true
+	for before := f.t.Core().Cost; h.Leftover > 0; h.Leftover-- {
+		if f.t.Core().Cost-before >= budget {
+			f.t.SetTimerSoon(record.DutyMany, f.ref)
+			break
+		}
+		n := h.Count + h.Leftover
+		e := f.entry(n)
 		consumed = consumed || e.Signal() != ""
 		if name := e.Signal(); name != "" && putBack {
 			signals.In(f.t).PutBack(f.j, name, e.Seq, e.Value.Inline)
 		}
 		if e.Kind == job.EntryCall {
-			f.t.Del(record.KeyChild(f.link(h.Count)))
+			f.t.Del(record.KeyChild(f.link(n)))
+			if f.j.StableIDs {
+				h.CutCalls++
+			}
+		}
+		if c := e.Queued; c != nil {
+			f.dropBlob(c.Input)
+			h.QueuedBytes -= c.Size()
+			f.j.Bytes -= c.Size()
 		}
 		f.dropOutcome(h, e)
 		h.Bytes -= e.Size()
 		f.j.Bytes -= e.Size()
-		f.t.Del(job.KeyEntry(f.ref, h.Count))
+		f.t.Del(job.KeyEntry(f.ref, n))
 	}
-	h.Running = slices.DeleteFunc(h.Running, func(n uint64) bool { return n > keep })
-	h.Awaited, f.j.Dirty = nil, true
 	return consumed
+}
+
+func (f function) continueCut(h *job.Journal) {
+	f.t.TallyOut(f.j)
+	f.deleteLeftover(h, true, cutBudget())
+	f.t.TallyIn(f.j)
+	f.save(h)
+}
+
+func (f function) dropBlob(v job.Value) {
+	if b := v.Blob; b != nil {
+		payload.DropBlob(f.t.Core(), b.ID)
+		f.t.Del(record.KeyOwned(f.j.ID, b.ID))
+		f.j.Blobs, f.j.Dirty = f.j.Blobs-1, true
+	}
 }
 
 // dropOutcome makes an entry unfinished. The caller stores or deletes it. The precondition of
@@ -61,11 +118,7 @@ func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
 	if e.Undoable && e.Finished() {
 		h.Undoable--
 	}
-	if b := e.Value.Blob; b != nil {
-		payload.DropBlob(f.t.Core(), b.ID)
-		f.t.Del(record.KeyOwned(f.j.ID, b.ID))
-		f.j.Blobs--
-	}
+	f.dropBlob(e.Value)
 	before := e.Size()
 	e.Value, e.Err, e.FinishedMS, e.Seq = job.Value{}, nil, 0, 0
 	h.Bytes -= before - e.Size()
@@ -92,8 +145,11 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 		return
 	}
 	if action == dag.RerunReset {
-		f.truncate(h, 0, true)
-		t.Del(job.KeyJournal(f.ref))
+		if f.truncate(h, 0, true); h.Leftover > 0 {
+			f.save(&job.Journal{Leftover: h.Leftover, Bytes: h.Bytes, QueuedBytes: h.QueuedBytes, Undoable: h.Undoable})
+		} else {
+			t.Del(job.KeyJournal(f.ref))
+		}
 		return
 	}
 	if action == dag.RerunRepeat {

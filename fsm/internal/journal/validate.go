@@ -106,9 +106,9 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 		if w.copied > job.MaxBlob {
 			return invalid("the inputs of the calls before it exceed %d MiB: send it in another write", job.MaxBlob>>20)
 		}
-		c := call{number: last + 1, graph: graph, options: rec.Options}
-		c.input, r = f.checkValue(w, rec.Value)
-		w.calls, w.copied = append(w.calls, c), w.copied+c.input.Size()
+		c := call{last + 1, job.QueuedCall{Graph: graph, Options: rec.Options, Scope: scope}}
+		c.Input, r = f.checkValue(w, rec.Value)
+		w.calls, w.copied = append(w.calls, c), w.copied+c.Input.Size()
 	case job.EntryTimer:
 		e.DueMS = f.t.Now + rec.DelayMs
 	case job.EntryMarker:

@@ -34,14 +34,22 @@ func (f function) suspend(await []uint64) {
 }
 
 // Advance lets a suspended function continue if it can: a signal has arrived, or its job was
-// resumed. It reports whether ref is a function's step.
+// resumed. It also does the function's deferred work. It reports whether ref is a function's step.
 func Advance(t *kernel.Tx, ref record.TaskRef) bool {
 	j := t.Job(ref.Job)
 	if j == nil || int(ref.Step) >= len(j.Steps) || !j.Plan.Steps[ref.Step].Step.Function() {
 		return false
 	}
 	f := function{t, j, j.Ref(ref.Step)}
-	f.advance(f.header())
+	h := f.header()
+	if h.Leftover > 0 {
+		f.continueCut(h)
+	}
+	if len(h.Queued) > 0 {
+		f.startQueued()
+		h = f.header()
+	}
+	f.advance(h)
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -29,9 +30,9 @@ type attempt struct {
 // suspends it or continues it as new if the command asks for that. The answer's State tells the
 // worker whether the job is paused.
 //
-// Refusals: STALE (the lease has ended; a write that would start calls in a paused job ends it),
-// CANCELED, CONFLICT (the journal has another length), INVALID, TOO_LARGE, NOT_FOUND (a blob),
-// OVERLOADED (calls cannot start during a disk pause).
+// Refusals: STALE (the lease has ended; a write ends it if the journal is shorter than it expects, or
+// if it would start calls in a paused job), CANCELED, CONFLICT (the journal is longer), INVALID,
+// TOO_LARGE, NOT_FOUND (a blob), OVERLOADED (a disk pause prevents calls, or a cut is in progress).
 //
 // If repeated: it is acknowledged as Duplicate, or refused as STALE if it has ended the lease.
 func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
@@ -52,6 +53,12 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 	if h.Fence == fence && c.Sequence <= h.Sequence {
 		return txn.Answer{Job: ref.Job, State: a.j.State, Duplicate: true}
 	}
+	if c.After > h.Count && t.Since(meta.VersionStableIDs) { // the lease has survived a restore
+		return txn.Answer{Refusal: a.requeue("the journal of job %s is shorter than the worker's copy: the function is replayed")}
+	}
+	if h.Leftover > 0 {
+		return txn.Reject(refusal.CodeOverloaded, "a retry is still cutting the journal: repeat the write later")
+	}
 	h.Strict = c.Strict && t.Since(meta.VersionHolds)
 	w, r := a.check(h, c)
 	if r == nil && len(w.calls) > 0 {
@@ -71,13 +78,19 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 func (a attempt) mayCall() *refusal.Refusal {
 	switch {
 	case a.j.State == record.JobPaused:
-		a.end()
-		lease.MakePending(a.t.Core(), a.j, a.ref, a.task())
-		return refusal.New(refusal.CodeStale, "job %s is paused: the function continues when it is resumed", a.j.ID)
-	case a.t.DiskPaused():
+		return a.requeue("job %s is paused: the function continues when it is resumed")
+	case !children.In(a.t).MayStart(a.j, 0):
 		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
 	}
 	return nil
+}
+
+// requeue ends the lease without counting an attempt, and returns the refusal that tells the worker.
+// The message has a verb for the job's ID.
+func (a attempt) requeue(message string) *refusal.Refusal {
+	a.end()
+	lease.MakePending(a.t.Core(), a.j, a.ref, a.task())
+	return refusal.New(refusal.CodeStale, message, a.j.ID)
 }
 
 // apply carries out a write that check has accepted.
@@ -119,9 +132,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		signals.In(a.t).Reply(a.j, c.Replies)
 	}
 	a.resumeCalls(stopped)
-	for _, call := range w.calls {
-		a.startCall(call, c.Scope)
-	}
+	queued := a.admitCalls(h, w.calls)
 	for _, n := range c.Cancel {
 		a.cancelCall(n, h.Count)
 	}
@@ -133,6 +144,9 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	case c.Suspend:
 		a.end()
 		a.suspend(slices.Clone(c.Await))
+	}
+	if queued {
+		a.startQueued()
 	}
 }
 

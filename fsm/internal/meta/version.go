@@ -102,6 +102,9 @@ const (
 	VersionRerunFromEntry = Version7 // a retry or fork may start from a journal entry
 
 	VersionCatalog = Version7 // AnnounceWorkflows and SetSchedule.by_name
+
+	VersionStableIDs = Version7 // a restore does not change the IDs of derived jobs, and a shorter journal is replayed
+	VersionAccounts  = Version7 // calls and replies are subject to quotas, and long journals are cut over several entries
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

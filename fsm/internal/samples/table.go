@@ -218,6 +218,7 @@ var Table = []Row{
 	{Golden: &fsmpb.SaveTask{Session: 1, Owner: 2}},
 	{Golden: &fsmpb.RetryJob{Job: id, From: &fsmpb.JournalCut{Step: "s", Journal: 1, Entry: 2}}},
 	{Golden: submitWith(&fsmpb.JobOptions{ForkFrom: &fsmpb.JournalCut{Entry: 2}})},
+	{NotModeled: noExistingJob, Golden: &fsmpb.PurgeReplies{Namespace: "ns", MinAgeMs: 1000, After: []byte("0123456789abcdef")}},
 	{NotModeled: noExistingJob, Golden: &fsmpb.AnnounceWorkflows{
 		Session: 1, Release: id, Workflows: []*fsmpb.Workflow{{Name: "w", Graph: emptyJSON, Options: []byte{0x60, 1}, Example: "0"}},
 	}},

@@ -2,6 +2,7 @@ package submit
 
 import (
 	"bytes"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -97,7 +98,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		ID: id, Namespace: plan.Namespace, Graph: hash, State: record.JobRunning, CreatedMS: t.Now,
 		NotBefore: c.NotBeforeMs, RetainMS: c.RetainMs, Key: strings.Clone(c.Key), Raw: bytes.Clone(c.Options), Opts: opts,
 		Bytes: input.Size(), Left: uint32(graph.Len()), Steps: make([]job.Step, graph.Len()), Dirty: true, Listed: true, Plan: plan,
-		NoPrefetch: plan.HasCrashLimitOne && t.Since(meta.VersionAnnounce),
+		NoPrefetch: plan.HasCrashLimitOne && t.Since(meta.VersionAnnounce), StableIDs: hasStableIDs(t, opts),
 	}
 	t.SpendSteps(j)
 	workflow.SetStart(t, j)
@@ -129,8 +130,12 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 // exceeds job.MaxInline, SubmitFromCluster uploads it as a blob.
 func SubmitFromCluster(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
+		blob := record.JobID(c.Job)
+		if t.Since(meta.VersionStableIDs) { // a rejected submission with this ID may have left its upload
+			blob = job.DerivedID(t.Wall, "input", string(c.Job), strconv.FormatUint(t.NextSeq(), 10))
+		}
 		var r *refusal.Refusal
-		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
+		if c.Input, r = payload.Upload(t, blob, doc); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	}

@@ -5469,9 +5469,13 @@ type ClusterStatusResponse struct {
 	InternalErrors []*InternalError `protobuf:"bytes,50,rep,name=internal_errors,json=internalErrors,proto3" json:"internal_errors,omitempty"` // the latest 20 of the cluster
 	ReleasedTasks  []*ReleasedTask  `protobuf:"bytes,51,rep,name=released_tasks,json=releasedTasks,proto3" json:"released_tasks,omitempty"`    // the latest 5 that the answering node has seen
 	// The use of the limits that all namespaces share. Left out like internal_errors.
-	SharedLimits  []*SharedLimit `protobuf:"bytes,52,rep,name=shared_limits,json=sharedLimits,proto3" json:"shared_limits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SharedLimits []*SharedLimit  `protobuf:"bytes,52,rep,name=shared_limits,json=sharedLimits,proto3" json:"shared_limits,omitempty"`
+	Safeguards   *NodeSafeguards `protobuf:"bytes,71,opt,name=safeguards,proto3" json:"safeguards,omitempty"` // left out like internal_errors
+	// What takes the most space, while the disks are nearly full. Left out like internal_errors.
+	Largest          *StoredData `protobuf:"bytes,72,opt,name=largest,proto3" json:"largest,omitempty"`
+	SnapshotTooLarge bool        `protobuf:"varint,73,opt,name=snapshot_too_large,json=snapshotTooLarge,proto3" json:"snapshot_too_large,omitempty"` // the node's disk had no room for the latest snapshot from the leader
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ClusterStatusResponse) Reset() {
@@ -5742,6 +5746,27 @@ func (x *ClusterStatusResponse) GetSharedLimits() []*SharedLimit {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetSafeguards() *NodeSafeguards {
+	if x != nil {
+		return x.Safeguards
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetLargest() *StoredData {
+	if x != nil {
+		return x.Largest
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetSnapshotTooLarge() bool {
+	if x != nil {
+		return x.SnapshotTooLarge
+	}
+	return false
+}
+
 // SharedLimit is the use of a fixed limit that applies to the cluster as a whole.
 type SharedLimit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5949,9 +5974,155 @@ func (x *ReleasedTask) GetAtMs() int64 {
 	return 0
 }
 
+// NodeSafeguards describes how the responding node is protected. Times are unix ms.
+type NodeSafeguards struct {
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	CertificateExpiresMs int64                  `protobuf:"varint,1,opt,name=certificate_expires_ms,json=certificateExpiresMs,proto3" json:"certificate_expires_ms,omitempty"` // 0: the node does not use TLS
+	Tokens               bool                   `protobuf:"varint,2,opt,name=tokens,proto3" json:"tokens,omitempty"`                                                           // callers need a token
+	ExpiringTokens       uint32                 `protobuf:"varint,3,opt,name=expiring_tokens,json=expiringTokens,proto3" json:"expiring_tokens,omitempty"`                     // those that expire within a week
+	TokenExpiresMs       int64                  `protobuf:"varint,4,opt,name=token_expires_ms,json=tokenExpiresMs,proto3" json:"token_expires_ms,omitempty"`                   // the first of them
+	BackupMs             int64                  `protobuf:"varint,5,opt,name=backup_ms,json=backupMs,proto3" json:"backup_ms,omitempty"`                                       // when a backup last read from this process; 0: never
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *NodeSafeguards) Reset() {
+	*x = NodeSafeguards{}
+	mi := &file_v1_fanfold_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeSafeguards) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeSafeguards) ProtoMessage() {}
+
+func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeSafeguards.ProtoReflect.Descriptor instead.
+func (*NodeSafeguards) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *NodeSafeguards) GetCertificateExpiresMs() int64 {
+	if x != nil {
+		return x.CertificateExpiresMs
+	}
+	return 0
+}
+
+func (x *NodeSafeguards) GetTokens() bool {
+	if x != nil {
+		return x.Tokens
+	}
+	return false
+}
+
+func (x *NodeSafeguards) GetExpiringTokens() uint32 {
+	if x != nil {
+		return x.ExpiringTokens
+	}
+	return 0
+}
+
+func (x *NodeSafeguards) GetTokenExpiresMs() int64 {
+	if x != nil {
+		return x.TokenExpiresMs
+	}
+	return 0
+}
+
+func (x *NodeSafeguards) GetBackupMs() int64 {
+	if x != nil {
+		return x.BackupMs
+	}
+	return 0
+}
+
+// StoredData is the jobs of a queue in one state, or their replies.
+type StoredData struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"` // unfinished, success, failure, canceled or replies
+	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredData) Reset() {
+	*x = StoredData{}
+	mi := &file_v1_fanfold_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredData) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredData) ProtoMessage() {}
+
+func (x *StoredData) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredData.ProtoReflect.Descriptor instead.
+func (*StoredData) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *StoredData) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *StoredData) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *StoredData) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *StoredData) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // Node is a cluster member as the responding node sees it. applied_index is what the member last
 // reported, or 0 if it has not responded recently. behind is how many entries it lagged behind
-// another node at that time.
+// another node at that time, and stalled_ms for how long it has lagged without applying any.
 type Node struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -5964,13 +6135,14 @@ type Node struct {
 	NewestVersion uint32                 `protobuf:"varint,8,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`
 	ClockAheadMs  int64                  `protobuf:"zigzag64,10,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	Behind        uint64                 `protobuf:"varint,13,opt,name=behind,proto3" json:"behind,omitempty"`
+	StalledMs     int64                  `protobuf:"varint,14,opt,name=stalled_ms,json=stalledMs,proto3" json:"stalled_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5982,7 +6154,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5995,7 +6167,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Node) GetId() string {
@@ -6068,6 +6240,13 @@ func (x *Node) GetBehind() uint64 {
 	return 0
 }
 
+func (x *Node) GetStalledMs() int64 {
+	if x != nil {
+		return x.StalledMs
+	}
+	return 0
+}
+
 // Counters are replicated: exact, and the same on every node at the same index.
 type Counters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6114,7 +6293,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6126,7 +6305,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6139,7 +6318,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -6406,7 +6585,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6418,7 +6597,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6431,7 +6610,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -6471,7 +6650,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6662,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6675,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -6515,7 +6694,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6706,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6719,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -6558,7 +6737,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6570,7 +6749,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6583,7 +6762,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 type TransferLeadershipRequest struct {
@@ -6595,7 +6774,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6607,7 +6786,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6620,7 +6799,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -6638,7 +6817,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6650,7 +6829,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6663,7 +6842,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 type FinishUpgradeRequest struct {
@@ -6674,7 +6853,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6865,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6878,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -6712,7 +6891,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6724,7 +6903,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6737,7 +6916,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -6755,7 +6934,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6767,7 +6946,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6780,7 +6959,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 type HashStateResponse struct {
@@ -6793,7 +6972,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6984,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6997,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -6845,7 +7024,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +7036,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +7049,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -6899,7 +7078,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6911,7 +7090,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6924,7 +7103,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -7463,8 +7642,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0fNodeConnections\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x04R\x04open\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x18\n" +
-	"\arefused\x18\x03 \x01(\x04R\arefused\"\x8e\n" +
-	"\n" +
+	"\arefused\x18\x03 \x01(\x04R\arefused\"\xaa\v\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -7504,7 +7682,12 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\x12B\n" +
 	"\x0finternal_errors\x182 \x03(\v2\x19.fanfold.v1.InternalErrorR\x0einternalErrors\x12?\n" +
 	"\x0ereleased_tasks\x183 \x03(\v2\x18.fanfold.v1.ReleasedTaskR\rreleasedTasks\x12<\n" +
-	"\rshared_limits\x184 \x03(\v2\x17.fanfold.v1.SharedLimitR\fsharedLimits\"i\n" +
+	"\rshared_limits\x184 \x03(\v2\x17.fanfold.v1.SharedLimitR\fsharedLimits\x12:\n" +
+	"\n" +
+	"safeguards\x18G \x01(\v2\x1a.fanfold.v1.NodeSafeguardsR\n" +
+	"safeguards\x120\n" +
+	"\alargest\x18H \x01(\v2\x16.fanfold.v1.StoredDataR\alargest\x12,\n" +
+	"\x12snapshot_too_large\x18I \x01(\bR\x10snapshotTooLarge\"i\n" +
 	"\vSharedLimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x14\n" +
@@ -7519,7 +7702,19 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fReleasedTask\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xb0\x02\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xce\x01\n" +
+	"\x0eNodeSafeguards\x124\n" +
+	"\x16certificate_expires_ms\x18\x01 \x01(\x03R\x14certificateExpiresMs\x12\x16\n" +
+	"\x06tokens\x18\x02 \x01(\bR\x06tokens\x12'\n" +
+	"\x0fexpiring_tokens\x18\x03 \x01(\rR\x0eexpiringTokens\x12(\n" +
+	"\x10token_expires_ms\x18\x04 \x01(\x03R\x0etokenExpiresMs\x12\x1b\n" +
+	"\tbackup_ms\x18\x05 \x01(\x03R\bbackupMs\"j\n" +
+	"\n" +
+	"StoredData\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"\xcf\x02\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fraft_address\x18\x02 \x01(\tR\vraftAddress\x12\x1f\n" +
@@ -7532,7 +7727,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0enewest_version\x18\b \x01(\rR\rnewestVersion\x12$\n" +
 	"\x0eclock_ahead_ms\x18\n" +
 	" \x01(\x12R\fclockAheadMs\x12\x16\n" +
-	"\x06behind\x18\r \x01(\x04R\x06behind\"\xcf\t\n" +
+	"\x06behind\x18\r \x01(\x04R\x06behind\x12\x1d\n" +
+	"\n" +
+	"stalled_ms\x18\x0e \x01(\x03R\tstalledMs\"\xcf\t\n" +
 	"\bCounters\x12%\n" +
 	"\x0ejobs_submitted\x18\x01 \x01(\x04R\rjobsSubmitted\x12%\n" +
 	"\x0ejobs_succeeded\x18\x02 \x01(\x04R\rjobsSucceeded\x12\x1f\n" +
@@ -7608,7 +7805,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x84?\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xd7?\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -7728,7 +7925,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fSetNamespace\x12\x1f.fanfold.v1.SetNamespaceRequest\x1a .fanfold.v1.SetNamespaceResponse\x12Q\n" +
 	"\fGetNamespace\x12\x1f.fanfold.v1.GetNamespaceRequest\x1a .fanfold.v1.GetNamespaceResponse\x12W\n" +
 	"\x0eListNamespaces\x12!.fanfold.v1.ListNamespacesRequest\x1a\".fanfold.v1.ListNamespacesResponse\x12Z\n" +
-	"\x0fDeleteNamespace\x12\".fanfold.v1.DeleteNamespaceRequest\x1a#.fanfold.v1.DeleteNamespaceResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1P\x02P\x03b\x06proto3"
+	"\x0fDeleteNamespace\x12\".fanfold.v1.DeleteNamespaceRequest\x1a#.fanfold.v1.DeleteNamespaceResponse\x12Q\n" +
+	"\fPurgeReplies\x12\x1f.fanfold.v1.PurgeRepliesRequest\x1a .fanfold.v1.PurgeRepliesResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1P\x02P\x03b\x06proto3"
 
 var (
 	file_v1_fanfold_proto_rawDescOnce sync.Once
@@ -7742,7 +7940,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -7808,508 +8006,516 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*SharedLimit)(nil),                // 61: fanfold.v1.SharedLimit
 	(*InternalError)(nil),              // 62: fanfold.v1.InternalError
 	(*ReleasedTask)(nil),               // 63: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 64: fanfold.v1.Node
-	(*Counters)(nil),                   // 65: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 66: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 67: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 68: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 69: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 70: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 71: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 72: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 73: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 74: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 75: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 76: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 77: fanfold.v1.NodeHashResponse
-	nil,                                // 78: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 79: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 80: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 81: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 82: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 83: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 84: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 85: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 86: fanfold.v1.TaskError
-	(Consistency)(0),                   // 87: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 88: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 89: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 90: fanfold.v1.Activity
-	(*Progress)(nil),                   // 91: fanfold.v1.Progress
-	(*Fence)(nil),                      // 92: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 93: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 94: fanfold.v1.LogLine
-	(*Value)(nil),                      // 95: fanfold.v1.Value
-	(*JournalExcerpt)(nil),             // 96: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 97: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 98: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 99: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 100: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 101: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 102: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 103: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 104: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 105: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 106: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 107: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 108: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 109: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 110: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 111: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 112: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 113: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 114: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 115: fanfold.v1.GetWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 116: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 117: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 118: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 119: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 120: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 121: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 122: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 123: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 124: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 125: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 126: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 127: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 128: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 129: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 130: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 131: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 132: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 133: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 134: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 135: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 136: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 137: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 138: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 139: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 140: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 141: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 142: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 143: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 144: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 145: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 146: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 147: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 148: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 149: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 150: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 151: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 152: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 153: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 154: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 155: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 156: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 157: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 158: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 159: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 160: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 166: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 167: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 168: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 169: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 170: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 171: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 172: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 173: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 174: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 175: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 176: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 177: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 178: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 179: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 180: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 181: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 182: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 183: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 184: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 185: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 186: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 187: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 188: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 189: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 190: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 191: fanfold.v1.GetWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 192: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 193: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 194: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 195: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 196: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 197: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 198: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 199: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 200: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 201: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 202: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 203: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 204: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 205: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 206: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 207: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 208: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 209: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 210: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 211: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 212: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 213: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 214: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 215: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 216: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 217: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 218: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 219: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 220: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 221: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 222: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 223: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 224: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 225: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 226: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 227: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 228: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 229: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 230: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 231: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 232: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 233: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 234: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 235: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 236: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 237: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 238: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 239: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 240: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 241: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 242: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 243: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 244: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 245: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 246: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 247: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 248: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 249: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 250: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 251: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 252: fanfold.v1.DeleteNamespaceResponse
+	(*NodeSafeguards)(nil),             // 64: fanfold.v1.NodeSafeguards
+	(*StoredData)(nil),                 // 65: fanfold.v1.StoredData
+	(*Node)(nil),                       // 66: fanfold.v1.Node
+	(*Counters)(nil),                   // 67: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 68: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 69: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 70: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 71: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 72: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 73: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 74: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 75: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 76: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 77: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 78: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 79: fanfold.v1.NodeHashResponse
+	nil,                                // 80: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 81: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 82: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 83: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 84: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 85: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 86: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 87: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 88: fanfold.v1.TaskError
+	(Consistency)(0),                   // 89: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 90: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 91: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 92: fanfold.v1.Activity
+	(*Progress)(nil),                   // 93: fanfold.v1.Progress
+	(*Fence)(nil),                      // 94: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 95: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 96: fanfold.v1.LogLine
+	(*Value)(nil),                      // 97: fanfold.v1.Value
+	(*JournalExcerpt)(nil),             // 98: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 99: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 100: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 101: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 102: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 103: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 104: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 105: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 106: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 107: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 108: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 109: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 110: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 111: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 112: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 113: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 114: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 115: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 116: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 117: fanfold.v1.GetWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 118: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 119: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 120: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 121: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 122: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 123: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 124: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 125: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 126: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 127: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 128: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 129: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 130: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 131: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 132: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 133: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 134: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 135: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 136: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 137: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 138: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 139: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 140: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 141: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 142: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 143: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 144: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 145: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 146: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 147: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 148: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 149: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 150: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 151: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 152: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 153: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 154: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 155: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 156: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 157: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 158: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 159: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 160: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 161: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 162: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 163: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 164: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 165: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 166: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 167: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 168: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 169: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 170: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 171: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 172: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 173: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 174: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 175: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 176: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 177: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 178: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 179: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 180: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 181: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 182: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 183: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 184: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 185: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 186: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 187: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 188: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 189: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 190: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 191: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 192: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 193: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 194: fanfold.v1.GetWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 195: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 196: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 197: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 198: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 199: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 200: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 201: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 202: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 203: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 204: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 205: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 206: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 207: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 208: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 209: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 210: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 211: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 212: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 213: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 214: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 215: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 216: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 217: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 218: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 219: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 220: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 221: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 222: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 223: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 224: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 225: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 226: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 227: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 228: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 229: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 230: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 231: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 232: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 233: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 234: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 235: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 236: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 237: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 238: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 239: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 240: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 241: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 242: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 243: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 244: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 245: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 246: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 247: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 248: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 249: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 250: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 251: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 252: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 253: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 254: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 255: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 256: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	84,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	86,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	85,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	87,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	86,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	88,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	85,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	86,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	86,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	87,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	87,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	88,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	88,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	89,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	88,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	86,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	90,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	88,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	78,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	80,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	89,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	79,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	90,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	86,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	91,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	92,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	87,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	80,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	93,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	91,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	81,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	92,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	88,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	93,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	94,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	89,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	82,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	95,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	12,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	87,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	89,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	19,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	86,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	91,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	92,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	88,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	93,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	94,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	34,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
 	51,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	87,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	89,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	39,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	42,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	91,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	93,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	40,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	38,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
 	49,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
 	39,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	92,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	94,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
 	35,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	92,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	92,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	92,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	94,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	94,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	94,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	34,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	94,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	92,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	96,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	94,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	40,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	41,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	81,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	92,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	83,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	94,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	34,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	95,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	97,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	43,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	7,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	86,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	88,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	50,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
 	45,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	46,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	47,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	48,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	92,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	92,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	94,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	94,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	34,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	82,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	84,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
 	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	96,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	92,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	92,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	92,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	98,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	94,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	94,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	94,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
 	34,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
 	50,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
 	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	95,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	97,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	95,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	86,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	98,  // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	97,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	87,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	97,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	99,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	97,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	88,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	100, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	99,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	89,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	54,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	40,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	40,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	41,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	83,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	85,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	40,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	99,  // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	87,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	100, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	64,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	65,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	101, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	89,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	102, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	66,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	67,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
 	58,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
 	59,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
 	62,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
 	63,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
 	61,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 100: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 101: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 102: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 103: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	15,  // 104: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	101, // 105: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	102, // 106: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	103, // 107: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	104, // 108: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	17,  // 109: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	20,  // 110: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	22,  // 111: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	24,  // 112: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	105, // 113: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	26,  // 114: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	106, // 115: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	107, // 116: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	108, // 117: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	109, // 118: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	110, // 119: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	111, // 120: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	112, // 121: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	113, // 122: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	114, // 123: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	115, // 124: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	116, // 125: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	117, // 126: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	118, // 127: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 128: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	119, // 129: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	28,  // 130: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	30,  // 131: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	32,  // 132: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	35,  // 133: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	36,  // 134: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	37,  // 135: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 136: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	52,  // 137: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	55,  // 138: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	57,  // 139: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	66,  // 140: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	68,  // 141: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	70,  // 142: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	72,  // 143: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	74,  // 144: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	76,  // 145: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	120, // 146: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	121, // 147: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	122, // 148: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	123, // 149: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	124, // 150: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	125, // 151: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	126, // 152: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	127, // 153: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	128, // 154: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	129, // 155: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	130, // 156: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	131, // 157: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	132, // 158: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	133, // 159: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	134, // 160: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	135, // 161: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	136, // 162: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	137, // 163: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	138, // 164: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	139, // 165: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	140, // 166: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	141, // 167: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	142, // 168: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	143, // 169: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	144, // 170: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	145, // 171: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	146, // 172: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	147, // 173: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	148, // 174: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	149, // 175: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	150, // 176: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	151, // 177: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	152, // 178: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	153, // 179: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	154, // 180: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	155, // 181: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	156, // 182: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	157, // 183: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	158, // 184: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	159, // 185: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	160, // 186: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	161, // 187: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	162, // 188: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	163, // 189: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	164, // 190: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	165, // 191: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	166, // 192: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	167, // 193: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	168, // 194: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	169, // 195: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	170, // 196: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	171, // 197: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	172, // 198: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	173, // 199: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	174, // 200: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	175, // 201: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	176, // 202: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 203: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 204: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 205: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 206: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 207: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	177, // 208: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	178, // 209: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	179, // 210: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	180, // 211: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	18,  // 212: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	21,  // 213: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	23,  // 214: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	25,  // 215: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	181, // 216: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	27,  // 217: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	182, // 218: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	183, // 219: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	184, // 220: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	185, // 221: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	186, // 222: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	187, // 223: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	188, // 224: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	189, // 225: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	190, // 226: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	191, // 227: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	192, // 228: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	193, // 229: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	194, // 230: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 231: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	195, // 232: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	29,  // 233: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	31,  // 234: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	33,  // 235: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	44,  // 236: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	44,  // 237: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	44,  // 238: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 239: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	53,  // 240: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	56,  // 241: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	60,  // 242: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	67,  // 243: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	69,  // 244: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	71,  // 245: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	73,  // 246: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	75,  // 247: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	77,  // 248: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	196, // 249: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	197, // 250: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	198, // 251: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	199, // 252: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	200, // 253: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	201, // 254: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	202, // 255: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	203, // 256: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	204, // 257: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	205, // 258: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	206, // 259: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	207, // 260: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	208, // 261: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	209, // 262: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	210, // 263: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	211, // 264: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	212, // 265: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	213, // 266: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	214, // 267: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	215, // 268: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	216, // 269: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	217, // 270: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	218, // 271: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	219, // 272: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	220, // 273: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	221, // 274: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	222, // 275: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	223, // 276: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	224, // 277: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	225, // 278: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	226, // 279: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	227, // 280: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	228, // 281: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	229, // 282: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	230, // 283: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	231, // 284: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	232, // 285: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	233, // 286: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	234, // 287: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	235, // 288: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	236, // 289: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	237, // 290: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	238, // 291: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	239, // 292: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	240, // 293: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	241, // 294: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	242, // 295: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	243, // 296: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	244, // 297: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	245, // 298: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	246, // 299: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	247, // 300: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	248, // 301: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	249, // 302: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	250, // 303: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	251, // 304: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	252, // 305: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	203, // [203:306] is the sub-list for method output_type
-	100, // [100:203] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	64,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	65,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	0,   // 102: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 103: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 104: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 105: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	15,  // 106: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	103, // 107: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	104, // 108: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	105, // 109: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	106, // 110: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	17,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	20,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	22,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	24,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	107, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	26,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	108, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	109, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	110, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	111, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	112, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	113, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	114, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	115, // 124: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	116, // 125: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	117, // 126: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	118, // 127: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	119, // 128: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	120, // 129: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 130: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	121, // 131: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	28,  // 132: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	30,  // 133: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	32,  // 134: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	35,  // 135: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	36,  // 136: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	37,  // 137: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 138: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	52,  // 139: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	55,  // 140: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	57,  // 141: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	68,  // 142: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	70,  // 143: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	72,  // 144: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	74,  // 145: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	76,  // 146: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	78,  // 147: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	122, // 148: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	123, // 149: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	124, // 150: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	125, // 151: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	126, // 152: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	127, // 153: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	128, // 154: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	129, // 155: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	130, // 156: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	131, // 157: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	132, // 158: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	133, // 159: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	134, // 160: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	135, // 161: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	136, // 162: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	137, // 163: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	138, // 164: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	139, // 165: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	140, // 166: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	141, // 167: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	142, // 168: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	143, // 169: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	144, // 170: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	145, // 171: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	146, // 172: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	147, // 173: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	148, // 174: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	149, // 175: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	150, // 176: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	151, // 177: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	152, // 178: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	153, // 179: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	154, // 180: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	155, // 181: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	156, // 182: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	157, // 183: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	158, // 184: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	159, // 185: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	160, // 186: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	161, // 187: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	162, // 188: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	163, // 189: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	164, // 190: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	165, // 191: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	166, // 192: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	167, // 193: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	168, // 194: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	169, // 195: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	170, // 196: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	171, // 197: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	172, // 198: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	173, // 199: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	174, // 200: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	175, // 201: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	176, // 202: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	177, // 203: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	178, // 204: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	179, // 205: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 206: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 207: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 208: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 209: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 210: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	180, // 211: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	181, // 212: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	182, // 213: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	183, // 214: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	18,  // 215: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	21,  // 216: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	23,  // 217: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	25,  // 218: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	184, // 219: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	27,  // 220: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	185, // 221: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	186, // 222: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	187, // 223: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	188, // 224: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	189, // 225: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	190, // 226: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	191, // 227: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	192, // 228: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	193, // 229: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	194, // 230: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	195, // 231: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	196, // 232: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	197, // 233: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 234: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	198, // 235: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	29,  // 236: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	31,  // 237: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	33,  // 238: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	44,  // 239: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	44,  // 240: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	44,  // 241: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 242: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	53,  // 243: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	56,  // 244: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	60,  // 245: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	69,  // 246: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	71,  // 247: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	73,  // 248: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	75,  // 249: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	77,  // 250: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	79,  // 251: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	199, // 252: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	200, // 253: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	201, // 254: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	202, // 255: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	203, // 256: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	204, // 257: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	205, // 258: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	206, // 259: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	207, // 260: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	208, // 261: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	209, // 262: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	210, // 263: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	211, // 264: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	212, // 265: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	213, // 266: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	214, // 267: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	215, // 268: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	216, // 269: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	217, // 270: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	218, // 271: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	219, // 272: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	220, // 273: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	221, // 274: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	222, // 275: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	223, // 276: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	224, // 277: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	225, // 278: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	226, // 279: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	227, // 280: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	228, // 281: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	229, // 282: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	230, // 283: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	231, // 284: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	232, // 285: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	233, // 286: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	234, // 287: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	235, // 288: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	236, // 289: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	237, // 290: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	238, // 291: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	239, // 292: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	240, // 293: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	241, // 294: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	242, // 295: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	243, // 296: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	244, // 297: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	245, // 298: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	246, // 299: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	247, // 300: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	248, // 301: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	249, // 302: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	250, // 303: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	251, // 304: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	252, // 305: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	253, // 306: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	254, // 307: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	255, // 308: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	256, // 309: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	206, // [206:310] is the sub-list for method output_type
+	102, // [102:206] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -8352,7 +8558,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   84,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,7 +28,7 @@ const (
 type Quota struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          *uint64                `protobuf:"varint,1,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`   // unfinished jobs
-	Bytes         *uint64                `protobuf:"varint,2,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"` // total size of the inputs and results of its jobs
+	Bytes         *uint64                `protobuf:"varint,2,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"` // total size of the inputs, results and replies of its jobs
 	Rate          *SubmitRate            `protobuf:"bytes,3,opt,name=rate,proto3" json:"rate,omitempty"`
 	Slots         *uint64                `protobuf:"varint,4,opt,name=slots,proto3,oneof" json:"slots,omitempty"` // concurrently running tasks
 	unknownFields protoimpl.UnknownFields
@@ -247,6 +247,7 @@ type GetNamespaceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	Storage       bool                   `protobuf:"varint,3,opt,name=storage,proto3" json:"storage,omitempty"` // also fill in Namespace.storage, which reads most of the state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +294,13 @@ func (x *GetNamespaceRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *GetNamespaceRequest) GetStorage() bool {
+	if x != nil {
+		return x.Storage
+	}
+	return false
 }
 
 type GetNamespaceResponse struct {
@@ -449,7 +457,7 @@ type Namespace struct {
 	Quota          *Quota                 `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
 	UnfinishedJobs uint64                 `protobuf:"varint,3,opt,name=unfinished_jobs,json=unfinishedJobs,proto3" json:"unfinished_jobs,omitempty"`
 	EndedJobs      uint64                 `protobuf:"varint,4,opt,name=ended_jobs,json=endedJobs,proto3" json:"ended_jobs,omitempty"`
-	Bytes          uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total size of the inputs and results of its jobs
+	Bytes          uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"` // total size of the inputs, results and replies of its jobs
 	WaitingTasks   uint64                 `protobuf:"varint,6,opt,name=waiting_tasks,json=waitingTasks,proto3" json:"waiting_tasks,omitempty"`
 	RunningTasks   uint64                 `protobuf:"varint,7,opt,name=running_tasks,json=runningTasks,proto3" json:"running_tasks,omitempty"`
 	Workers        uint64                 `protobuf:"varint,8,opt,name=workers,proto3" json:"workers,omitempty"`
@@ -457,7 +465,9 @@ type Namespace struct {
 	Webhooks       uint64                 `protobuf:"varint,10,opt,name=webhooks,proto3" json:"webhooks,omitempty"`
 	Batches        uint64                 `protobuf:"varint,11,opt,name=batches,proto3" json:"batches,omitempty"`
 	Deleting       bool                   `protobuf:"varint,12,opt,name=deleting,proto3" json:"deleting,omitempty"`
-	DeletedJobs    uint64                 `protobuf:"varint,13,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"` // so far
+	DeletedJobs    uint64                 `protobuf:"varint,13,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`                                                // so far
+	ReplyBytes     uint64                 `protobuf:"varint,14,opt,name=reply_bytes,json=replyBytes,proto3" json:"reply_bytes,omitempty"`                                                   // the part of bytes that replies take
+	Storage        map[string]uint64      `protobuf:"bytes,15,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // all that it stores, in uncompressed bytes by kind
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -583,6 +593,20 @@ func (x *Namespace) GetDeletedJobs() uint64 {
 	return 0
 }
 
+func (x *Namespace) GetReplyBytes() uint64 {
+	if x != nil {
+		return x.ReplyBytes
+	}
+	return 0
+}
+
+func (x *Namespace) GetStorage() map[string]uint64 {
+	if x != nil {
+		return x.Storage
+	}
+	return nil
+}
+
 // DeleteNamespaceRequest permanently deletes everything in a namespace, in the background.
 type DeleteNamespaceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -672,6 +696,126 @@ func (x *DeleteNamespaceResponse) GetIndex() uint64 {
 	return 0
 }
 
+type PurgeRepliesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	MinAgeMs      int64                  `protobuf:"varint,2,opt,name=min_age_ms,json=minAgeMs,proto3" json:"min_age_ms,omitempty"` // younger replies stay, since their callers may not have read them
+	PageToken     []byte                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeRepliesRequest) Reset() {
+	*x = PurgeRepliesRequest{}
+	mi := &file_v1_namespaces_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeRepliesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeRepliesRequest) ProtoMessage() {}
+
+func (x *PurgeRepliesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_namespaces_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeRepliesRequest.ProtoReflect.Descriptor instead.
+func (*PurgeRepliesRequest) Descriptor() ([]byte, []int) {
+	return file_v1_namespaces_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PurgeRepliesRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PurgeRepliesRequest) GetMinAgeMs() int64 {
+	if x != nil {
+		return x.MinAgeMs
+	}
+	return 0
+}
+
+func (x *PurgeRepliesRequest) GetPageToken() []byte {
+	if x != nil {
+		return x.PageToken
+	}
+	return nil
+}
+
+type PurgeRepliesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replies       uint64                 `protobuf:"varint,1,opt,name=replies,proto3" json:"replies,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	NextPageToken []byte                 `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"` // empty when all replies were visited
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeRepliesResponse) Reset() {
+	*x = PurgeRepliesResponse{}
+	mi := &file_v1_namespaces_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeRepliesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeRepliesResponse) ProtoMessage() {}
+
+func (x *PurgeRepliesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_namespaces_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeRepliesResponse.ProtoReflect.Descriptor instead.
+func (*PurgeRepliesResponse) Descriptor() ([]byte, []int) {
+	return file_v1_namespaces_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PurgeRepliesResponse) GetReplies() uint64 {
+	if x != nil {
+		return x.Replies
+	}
+	return 0
+}
+
+func (x *PurgeRepliesResponse) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *PurgeRepliesResponse) GetNextPageToken() []byte {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return nil
+}
+
 var File_v1_namespaces_proto protoreflect.FileDescriptor
 
 const file_v1_namespaces_proto_rawDesc = "" +
@@ -694,10 +838,11 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x05quota\x18\x02 \x01(\v2\x11.fanfold.v1.QuotaR\x05quota\",\n" +
 	"\x14SetNamespaceResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"d\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"~\n" +
 	"\x13GetNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"a\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x18\n" +
+	"\astorage\x18\x03 \x01(\bR\astorage\"a\n" +
 	"\x14GetNamespaceResponse\x123\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x15.fanfold.v1.NamespaceR\tnamespace\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"R\n" +
@@ -707,7 +852,7 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x15.fanfold.v1.NamespaceR\n" +
 	"namespaces\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9d\x03\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xb8\x04\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x05quota\x18\x02 \x01(\v2\x11.fanfold.v1.QuotaR\x05quota\x12'\n" +
@@ -723,11 +868,27 @@ const file_v1_namespaces_proto_rawDesc = "" +
 	" \x01(\x04R\bwebhooks\x12\x18\n" +
 	"\abatches\x18\v \x01(\x04R\abatches\x12\x1a\n" +
 	"\bdeleting\x18\f \x01(\bR\bdeleting\x12!\n" +
-	"\fdeleted_jobs\x18\r \x01(\x04R\vdeletedJobs\",\n" +
+	"\fdeleted_jobs\x18\r \x01(\x04R\vdeletedJobs\x12\x1f\n" +
+	"\vreply_bytes\x18\x0e \x01(\x04R\n" +
+	"replyBytes\x12<\n" +
+	"\astorage\x18\x0f \x03(\v2\".fanfold.v1.Namespace.StorageEntryR\astorage\x1a:\n" +
+	"\fStorageEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\",\n" +
 	"\x16DeleteNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"/\n" +
 	"\x17DeleteNamespaceResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05indexB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x05index\x18\x01 \x01(\x04R\x05index\"p\n" +
+	"\x13PurgeRepliesRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
+	"\n" +
+	"min_age_ms\x18\x02 \x01(\x03R\bminAgeMs\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\fR\tpageToken\"n\n" +
+	"\x14PurgeRepliesResponse\x12\x18\n" +
+	"\areplies\x18\x01 \x01(\x04R\areplies\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12&\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\fR\rnextPageTokenB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_namespaces_proto_rawDescOnce sync.Once
@@ -741,7 +902,7 @@ func file_v1_namespaces_proto_rawDescGZIP() []byte {
 	return file_v1_namespaces_proto_rawDescData
 }
 
-var file_v1_namespaces_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_v1_namespaces_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_v1_namespaces_proto_goTypes = []any{
 	(*Quota)(nil),                   // 0: fanfold.v1.Quota
 	(*SubmitRate)(nil),              // 1: fanfold.v1.SubmitRate
@@ -754,21 +915,25 @@ var file_v1_namespaces_proto_goTypes = []any{
 	(*Namespace)(nil),               // 8: fanfold.v1.Namespace
 	(*DeleteNamespaceRequest)(nil),  // 9: fanfold.v1.DeleteNamespaceRequest
 	(*DeleteNamespaceResponse)(nil), // 10: fanfold.v1.DeleteNamespaceResponse
-	(Consistency)(0),                // 11: fanfold.v1.Consistency
+	(*PurgeRepliesRequest)(nil),     // 11: fanfold.v1.PurgeRepliesRequest
+	(*PurgeRepliesResponse)(nil),    // 12: fanfold.v1.PurgeRepliesResponse
+	nil,                             // 13: fanfold.v1.Namespace.StorageEntry
+	(Consistency)(0),                // 14: fanfold.v1.Consistency
 }
 var file_v1_namespaces_proto_depIdxs = []int32{
 	1,  // 0: fanfold.v1.Quota.rate:type_name -> fanfold.v1.SubmitRate
 	0,  // 1: fanfold.v1.SetNamespaceRequest.quota:type_name -> fanfold.v1.Quota
-	11, // 2: fanfold.v1.GetNamespaceRequest.consistency:type_name -> fanfold.v1.Consistency
+	14, // 2: fanfold.v1.GetNamespaceRequest.consistency:type_name -> fanfold.v1.Consistency
 	8,  // 3: fanfold.v1.GetNamespaceResponse.namespace:type_name -> fanfold.v1.Namespace
-	11, // 4: fanfold.v1.ListNamespacesRequest.consistency:type_name -> fanfold.v1.Consistency
+	14, // 4: fanfold.v1.ListNamespacesRequest.consistency:type_name -> fanfold.v1.Consistency
 	8,  // 5: fanfold.v1.ListNamespacesResponse.namespaces:type_name -> fanfold.v1.Namespace
 	0,  // 6: fanfold.v1.Namespace.quota:type_name -> fanfold.v1.Quota
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	13, // 7: fanfold.v1.Namespace.storage:type_name -> fanfold.v1.Namespace.StorageEntry
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_v1_namespaces_proto_init() }
@@ -784,7 +949,7 @@ func file_v1_namespaces_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_namespaces_proto_rawDesc), len(file_v1_namespaces_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -58,6 +58,13 @@ func (x *Execution) recordedInput(e *Entry) []byte {
 	if e.kind == kindCompensation {
 		return x.value(e)
 	}
+	if e.Job == "" && !e.finished && x.dry == nil { // the call waits for a quota
+		doc, err := x.host().Read(e.number)
+		if err == nil {
+			doc, _ = x.host().Unseal(doc)
+		}
+		return doc
+	}
 	if e.Job == "" {
 		return nil
 	}

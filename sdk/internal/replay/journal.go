@@ -31,6 +31,9 @@ const (
 	maxAwaited      = 1000
 	maxRecords      = 100
 	maxPendingBytes = 128 << 10
+	// maxUndoBytes limits the inputs of all compensations, which become the input of one job. The
+	// margin is for its separators and the IDs of calls.
+	maxUndoBytes = 64<<20 - 64<<10
 )
 
 // identity is how an operation finds its entry.
@@ -80,6 +83,7 @@ type journal struct {
 	written   uint64   // how many of the entries the cluster has
 	running   []uint64 // calls that have not finished, as far as the execution knows
 	bytes     uint64   // of the values
+	undoBytes uint64   // of the values of compensations
 	metBefore int      // the function has met this many entries from the start
 
 	// The entries that are not marked as added are in the order in which the function meets them.
@@ -121,6 +125,9 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
 				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, Job: m.Job})
 			x.written++
+			if m.Kind == kindCompensation && !m.Copied {
+				x.undoBytes += m.Size
+			}
 		}
 		if m.Number == 0 || m.Number > x.written {
 			continue
@@ -221,6 +228,12 @@ func (x *Execution) record(id identity, r *apiv1.JournalRecord) *apiv1.JournalRe
 
 // append adds a new entry, which is written with the next write.
 func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
+	size := uint64(len(r.Value.GetInline())) + r.Value.GetBlob().GetSize()
+	if r.Kind == kindCompensation {
+		if x.undoBytes += size; x.undoBytes > maxUndoBytes {
+			x.Hazard("the inputs of the function's compensations exceed 64 MiB together, so none could run: give them IDs instead of data")
+		}
+	}
 	x.record(id, r)
 	x.seen = nil
 	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added, met: true}
@@ -230,7 +243,7 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 		x.reached.Store(e.number)
 	}
 	if r.Kind != kindCall { // whose input is stored with its job
-		x.bytes += uint64(len(r.Value.GetInline())) + r.Value.GetBlob().GetSize()
+		x.bytes += size
 	}
 	if bytes.Equal(r.Graph, x.lastGraph) {
 		r.Graph = nil
@@ -238,7 +251,7 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 		x.lastGraph = r.Graph
 	}
 	x.pending = append(x.pending, r)
-	x.pendingBytes += len(r.Graph) + len(r.Value.GetInline()) + int(r.Value.GetBlob().GetSize())
+	x.pendingBytes += len(r.Graph) + int(size)
 	if len(x.pending) >= maxRecords || x.pendingBytes >= maxPendingBytes {
 		x.flush()
 	}

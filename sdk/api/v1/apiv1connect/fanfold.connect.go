@@ -248,6 +248,8 @@ const (
 	FanfoldListNamespacesProcedure = "/fanfold.v1.Fanfold/ListNamespaces"
 	// FanfoldDeleteNamespaceProcedure is the fully-qualified name of the Fanfold's DeleteNamespace RPC.
 	FanfoldDeleteNamespaceProcedure = "/fanfold.v1.Fanfold/DeleteNamespace"
+	// FanfoldPurgeRepliesProcedure is the fully-qualified name of the Fanfold's PurgeReplies RPC.
+	FanfoldPurgeRepliesProcedure = "/fanfold.v1.Fanfold/PurgeReplies"
 )
 
 // FanfoldClient is a client for the fanfold.v1.Fanfold service.
@@ -460,6 +462,8 @@ type FanfoldClient interface {
 	ListNamespaces(context.Context, *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error)
 	// DeleteNamespace deletes a namespace and everything in it, in the background.
 	DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error)
+	// PurgeReplies deletes the stored replies to a namespace's requests, one page for each call.
+	PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error)
 }
 
 // NewFanfoldClient constructs a client for the fanfold.v1.Fanfold service. By default, it uses the
@@ -1091,6 +1095,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("DeleteNamespace")),
 			connect.WithClientOptions(opts...),
 		),
+		purgeReplies: connect.NewClient[v1.PurgeRepliesRequest, v1.PurgeRepliesResponse](
+			httpClient,
+			baseURL+FanfoldPurgeRepliesProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("PurgeReplies")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -1199,6 +1209,7 @@ type fanfoldClient struct {
 	getNamespace       *connect.Client[v1.GetNamespaceRequest, v1.GetNamespaceResponse]
 	listNamespaces     *connect.Client[v1.ListNamespacesRequest, v1.ListNamespacesResponse]
 	deleteNamespace    *connect.Client[v1.DeleteNamespaceRequest, v1.DeleteNamespaceResponse]
+	purgeReplies       *connect.Client[v1.PurgeRepliesRequest, v1.PurgeRepliesResponse]
 }
 
 // SubmitJobs calls fanfold.v1.Fanfold.SubmitJobs.
@@ -1716,6 +1727,11 @@ func (c *fanfoldClient) DeleteNamespace(ctx context.Context, req *connect.Reques
 	return c.deleteNamespace.CallUnary(ctx, req)
 }
 
+// PurgeReplies calls fanfold.v1.Fanfold.PurgeReplies.
+func (c *fanfoldClient) PurgeReplies(ctx context.Context, req *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error) {
+	return c.purgeReplies.CallUnary(ctx, req)
+}
+
 // FanfoldHandler is an implementation of the fanfold.v1.Fanfold service.
 type FanfoldHandler interface {
 	// SubmitJobs creates jobs, each one atomically, and responds after commit. It is safe to retry
@@ -1926,6 +1942,8 @@ type FanfoldHandler interface {
 	ListNamespaces(context.Context, *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error)
 	// DeleteNamespace deletes a namespace and everything in it, in the background.
 	DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error)
+	// PurgeReplies deletes the stored replies to a namespace's requests, one page for each call.
+	PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error)
 }
 
 // NewFanfoldHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -2553,6 +2571,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("DeleteNamespace")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldPurgeRepliesHandler := connect.NewUnaryHandler(
+		FanfoldPurgeRepliesProcedure,
+		svc.PurgeReplies,
+		connect.WithSchema(fanfoldMethods.ByName("PurgeReplies")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fanfold.v1.Fanfold/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case FanfoldSubmitJobsProcedure:
@@ -2761,6 +2785,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListNamespacesHandler.ServeHTTP(w, r)
 		case FanfoldDeleteNamespaceProcedure:
 			fanfoldDeleteNamespaceHandler.ServeHTTP(w, r)
+		case FanfoldPurgeRepliesProcedure:
+			fanfoldPurgeRepliesHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -3180,4 +3206,8 @@ func (UnimplementedFanfoldHandler) ListNamespaces(context.Context, *connect.Requ
 
 func (UnimplementedFanfoldHandler) DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteNamespace is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeReplies is not implemented"))
 }

@@ -1,0 +1,65 @@
+package signals
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// countReply adds the reply of j to the usage of j's queue.
+func (t Tx) countReply(j *job.Job, q *Request) {
+	if len(q.Value) > 0 && t.Since(meta.VersionAccounts) {
+		home := t.Home(j)
+		q.account = home.ID
+		t.Core().M.Names.AddReplyBytes(home, int64(len(q.Value)))
+	}
+}
+
+func (t Tx) uncountReply(q *Request) {
+	if q.account != 0 {
+		t.Core().M.Names.AddReplyBytes(t.M.QueueByID(q.account), -int64(len(q.Value)))
+		q.account = 0
+	}
+}
+
+// IsNewRequest reports whether a signal is a request that the cluster has not seen.
+func (t Tx) IsNewRequest(c *fsmpb.SendSignal) bool {
+	id, r := t.requestID(c)
+	return c.Request && r == nil && t.request(id) == nil
+}
+
+// One PurgeReplies command reads up to purgePages pages of purgePage requests, of any namespace.
+const purgePages, purgePage = 100, 32
+
+// PurgeReplies deletes the values of a namespace's replies. The records stay, so that a repeated
+// request is still not applied twice. The answer has the number of replies in Count, their size in
+// Made, and in Request where the next command continues; zero is the end.
+//
+// If repeated: it finds nothing more.
+func (t Tx) PurgeReplies(c *fsmpb.PurgeReplies) (a txn.Answer) {
+	if a.Refusal = txn.RequireVersion(t.Core(), meta.VersionAccounts, "purging replies needs"); a.Refusal != nil {
+		return a
+	}
+	copy(a.Request[:], c.After)
+	for page := 0; page == 0 || page < purgePages && !t.Spent(); page++ {
+		var ids []record.KeyHash
+		t.Ascend(append(keyRequest(a.Request), 0), []byte{record.TagRequest + 1}, purgePage, func(k, _ []byte) { ids = append(ids, record.KeyHash(k[1:])) })
+		for _, a.Request = range ids {
+			q := t.request(a.Request)
+			if q.Namespace != c.Namespace || len(q.Value) == 0 || t.Now-(q.until-outcomeKeptMS) < c.MinAgeMs {
+				continue
+			}
+			a.Count, a.Made = a.Count+1, a.Made+uint64(len(q.Value))
+			t.uncountReply(q)
+			q.State, q.Value, q.ErrorType, q.Reason = RequestUnanswered, nil, "", "job "+q.Job.String()+" has replied, but an operator has purged the reply"
+			t.saveRequest(a.Request, q)
+		}
+		if len(ids) < purgePage {
+			a.Request = record.KeyHash{}
+			break
+		}
+	}
+	return a
+}
