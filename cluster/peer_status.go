@@ -26,10 +26,11 @@ const (
 type peerStatus struct {
 	id         string
 	applied    uint64
-	lead       int64       // its applied index minus this node's
-	diskLow    bool        // its disk has no room for new jobs
-	disk       *diskSample // nil if unknown; its field written is this node's own count at the time of the request
-	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
+	lead       int64         // its applied index minus this node's
+	stalled    time.Duration // for how long it has responded with this applied index while lead was negative
+	diskLow    bool          // its disk has no room for new jobs
+	disk       *diskSample   // nil if unknown; its field written is this node's own count at the time of the request
+	maxVersion uint32        // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
 	slowDisk bool // its appends to the log take too long
@@ -85,6 +86,9 @@ func (n *peerStatuses) put(peer peerStatus) {
 		if time.Since(old.at) > time.Minute {
 			delete(n.known, id)
 		}
+	}
+	if old := n.known[peer.id]; old.lead < 0 && peer.lead < 0 && old.applied == peer.applied {
+		peer.stalled = old.stalled + min(peer.at.Sub(old.at), peerStatusTTL)
 	}
 	n.known[peer.id] = peer
 }

@@ -29,6 +29,7 @@ func (n *Node) Status() Status {
 		s.AbsentFounders = *absent
 	}
 	s.Disk = n.diskStatus()
+	s.CertificateExpires, s.SnapshotTooLarge = n.secure.Expires(), n.replica.SnapshotTooLarge.Load()
 	s.Load.Streams, s.Load.MaxStreams, s.Load.RejectedStreams = n.streams.Usage()
 	s.Load.ShedRequests = n.memory.Shed()
 	s.Disk.SyncTime = n.timedLog.Median()
@@ -71,7 +72,7 @@ func (n *Node) Status() Status {
 			node.Reachable = node.Leader || fresh && !leads || leads && i.followers.Reachable(server.ID)
 			if fresh {
 				node.AppliedIndex, node.Behind = peer.applied, uint64(max(0, maxLead-peer.lead))
-				node.NewestVersion = peer.maxVersion
+				node.NewestVersion, node.Stalled = peer.maxVersion, peer.stalled
 			}
 		}
 		node.ClockAhead = ahead[node.ID]

@@ -1,12 +1,14 @@
 package api
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"google.golang.org/protobuf/proto"
 )
 
 func helloTo(queue string, session uint64) *apiv1.Hello {
@@ -274,5 +277,53 @@ func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
 		if got := w.result(job); !strings.HasPrefix(got, `{"value":null,"by":"ann"`) {
 			t.Errorf("at %s: the job returns %s", node.id, got)
 		}
+	}
+}
+
+func TestBound_AWorkerReadsOnlyTheJournalsOfItsQueues(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("mailer", fsm.RoleWork, []string{"default"}, []string{"mail"})
+	w.tokens("payer", fsm.RoleWork, []string{"default"}, []string{"pay"})
+	w.tokens("app", fsm.RoleSubmit, []string{"default"}, []string{"mail"})
+	id, _ := submitJob(t, clientAs(w.leader.url, "root"), &apiv1.Job{Graph: graphIn(t, "pay")})
+	for _, q := range []proto.Message{
+		&apiv1.ListJournalRequest{Id: id, Step: "only"}, &apiv1.ListSavedRequest{Id: id, Step: "only"}, &apiv1.ListSavedRequest{Id: id, Step: "only", Stale: true},
+		&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: "only", Number: 1}}},
+	} {
+		for _, node := range []string{w.leader.url, w.follower.url} {
+			for _, token := range []string{"mailer", "payer", "app"} {
+				if code := callCode(t, clientAs(node, token), methodOf(q), q); (code == authz.CodeForbidden) != (token == "mailer") {
+					t.Errorf("%s as %s: %q", methodOf(q), token, code)
+				}
+			}
+		}
+	}
+}
+
+func TestTokens_ANodeWithoutALeaderDoesNotCallOneInvalid(t *testing.T) {
+	t.Parallel()
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.follower.leader.Store(nil)
+	_, err := clientAs(w.follower.url, "new").ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{}))
+	wantCode(t, err, "NO_LEADER")
+}
+
+func TestTokens_TheFirstEndsTheStreamsWithoutOne(t *testing.T) {
+	t.Parallel()
+	w := newServerWorld(t)
+	id := w.submit(w.client, "1")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	stream, err := w.client.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id}))
+	if err != nil || !stream.Receive() {
+		t.Fatal(err, stream.Err())
+	}
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	for stream.Receive() {
+	}
+	if connect.CodeOf(stream.Err()) == connect.CodeDeadlineExceeded {
+		t.Error("the stream has stayed open")
 	}
 }

@@ -42,6 +42,7 @@ func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		b.s.logger.Warn("backup was interrupted", "to", r.RemoteAddr, "error", err)
 		panic(http.ErrAbortHandler) // the client must not take the response for complete
 	}
+	b.s.backupMS.Store(b.s.cfg.Now().UnixMilli())
 }
 
 // begin checks that this node is up to date, acquires the given semaphore and sets the headers. If
@@ -136,6 +137,7 @@ func (b *backups) changes(w http.ResponseWriter, r *http.Request) {
 	}
 	if query.Has("kept") {
 		b.s.cfg.BackedUp(after)
+		b.s.backupMS.Store(b.s.cfg.Now().UnixMilli())
 	}
 	switch changes, err := b.s.cfg.Changes(after); {
 	case errors.Is(err, ErrLogCut):

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -96,6 +97,8 @@ func rejectWith(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Requ
 		status = http.StatusForbidden
 	case string(fsm.CodeOverloaded):
 		status = http.StatusTooManyRequests
+	case convert.CodeNoLeader:
+		status = http.StatusServiceUnavailable
 	case string(fsm.CodeTooLarge):
 		status = http.StatusRequestEntityTooLarge
 	}

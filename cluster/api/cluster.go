@@ -40,7 +40,7 @@ func (s *server) ClusterStatus(
 			FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting, PausedMs: st.Disk.PausedMS,
 		},
 		Connections: &apiv1.NodeConnections{Open: st.Load.Streams, Limit: st.Load.MaxStreams, Refused: st.Load.RejectedStreams},
-		Proxied:     s.proxied(ctx), AbsentFounders: st.AbsentFounders,
+		Proxied:     s.proxied(ctx), AbsentFounders: st.AbsentFounders, SnapshotTooLarge: st.SnapshotTooLarge,
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
 	}
 	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
@@ -63,12 +63,16 @@ func (s *server) ClusterStatus(
 		for _, l := range s.host.Machine().SharedLimits(v) {
 			res.SharedLimits = append(res.SharedLimits, &apiv1.SharedLimit{Name: l.Name, Used: l.Used, Limit: l.Limit, Namespace: l.Namespace})
 		}
+		res.Safeguards = s.safeguards(&st)
+		if st.DiskFull || st.Disk.Rejecting != "" || st.Disk.PausedMS != 0 {
+			res.Largest = largestData(v)
+		}
 		v.Close()
 	}
 	for _, n := range st.Nodes {
 		res.Nodes = append(res.Nodes, &apiv1.Node{Id: n.ID, RaftAddress: n.RaftAddress, ApiAddress: n.APIAddress,
 			Voter: n.Voter, Leader: n.Leader, Reachable: n.Reachable, AppliedIndex: n.AppliedIndex,
-			NewestVersion: n.NewestVersion, Behind: n.Behind,
+			NewestVersion: n.NewestVersion, Behind: n.Behind, StalledMs: n.Stalled.Milliseconds(),
 			ClockAheadMs: n.ClockAhead.Milliseconds()})
 	}
 	return connect.NewResponse(res), nil

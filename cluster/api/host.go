@@ -76,6 +76,9 @@ type Status struct {
 	BackupFollows  bool     // a continuous backup has contacted this node since it started
 	BackedUpIndex  uint64   // the index that a continuous backup has confirmed to this node; 0 if none
 
+	CertificateExpires time.Time // zero without TLS
+	SnapshotTooLarge   bool      // the disk had no room for the latest snapshot from the leader
+
 	Disk DiskStatus
 	Load LoadStatus
 
@@ -96,6 +99,7 @@ type NodeStatus struct {
 	Reachable                   bool          // the leader judges by Raft's messages, and a follower by the API
 	AppliedIndex                uint64        // as last reported; 0 if it has not responded recently
 	Behind                      uint64        // how many entries it then lagged behind another node
+	Stalled                     time.Duration // for how long it has lagged without applying an entry
 	NewestVersion               uint32        // the newest that its binary supports; 0 if unknown
 	ClockAhead                  time.Duration // relative to the cluster's wall time; 0 if unknown
 }

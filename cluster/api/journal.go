@@ -33,6 +33,9 @@ func (s *server) ListJournal(
 	running := false
 	res, err := serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJournal,
 		func(v *fsm.View, q *apiv1.ListJournalRequest) (res *apiv1.ListJournalResponse, err error) {
+			if err := mayReadStep(ctx, v, q.GetId(), q.GetNamespace(), q.GetStep()); err != nil {
+				return nil, err
+			}
 			res, running, err = listJournal(v, q)
 			return res, err
 		})

@@ -67,7 +67,11 @@ func (s *server) GetNamespace(
 				return nil, convert.Refuse(fsm.CodeNotFound,
 					"no jobs or settings in namespace "+name+": list namespaces with `fanfold namespace list`")
 			}
-			return &apiv1.GetNamespaceResponse{Namespace: convert.Namespace(&n), Index: v.Index()}, nil
+			res := &apiv1.GetNamespaceResponse{Namespace: convert.Namespace(&n), Index: v.Index()}
+			if q.GetStorage() {
+				res.Namespace.Storage, err = v.Storage(ctx, name)
+			}
+			return res, err
 		})
 }
 
@@ -115,5 +119,35 @@ func (s *server) DeleteNamespace(
 			}
 			index, err := eng.DeleteNamespace(ctx, q.GetName())
 			return &apiv1.DeleteNamespaceResponse{Index: index}, err
+		})
+}
+
+var _ = declare("PurgeReplies", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
+
+func (s *server) PurgeReplies(
+	ctx context.Context, req *connect.Request[apiv1.PurgeRepliesRequest],
+) (*connect.Response[apiv1.PurgeRepliesResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeReplies,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeRepliesRequest) (*apiv1.PurgeRepliesResponse, error) {
+			name, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			if n := len(q.GetPageToken()); q.GetMinAgeMs() < 0 || n != 0 && n != len(fsm.JobID{}) {
+				return nil, convert.Refuse(fsm.CodeInvalid, "the minimum age must not be negative, and the page token must come from the previous response")
+			}
+			if err := s.requireVersion(fsm.VersionAccounts, "purging replies needs cluster version 7: run `fanfold cluster upgrade finish`"); err != nil {
+				return nil, err
+			}
+			c := &fsmpb.PurgeReplies{Namespace: name, MinAgeMs: q.GetMinAgeMs(), After: q.GetPageToken()}
+			a, _, err := eng.JobCommand(engine.For(ctx, name), &fsmpb.Command{Kind: &fsmpb.Command_PurgeReplies{PurgeReplies: c}})
+			if err != nil {
+				return nil, err
+			}
+			res := &apiv1.PurgeRepliesResponse{Replies: uint64(a.Count), Bytes: a.Made}
+			if !fsm.JobID(a.Request).IsZero() {
+				res.NextPageToken = a.Request[:]
+			}
+			return res, nil
 		})
 }

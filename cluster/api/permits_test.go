@@ -151,6 +151,7 @@ var calls = map[string]struct {
 	"SetNamespace":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"GetNamespace":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListNamespaces":     {"read submit operate", "", 0},
+	"PurgeReplies":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"DeleteNamespace":    {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"ListAudit":          {"operate", authz.CodeForbidden, noQueueEffect},
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -62,9 +63,45 @@ func (s *server) listProblems(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1
 	if len(facts.Failing) > 0 {
 		facts.Succeeded = s.host.Machine().LastSuccesses(ns)
 	}
+	if err := s.addBlockedWork(v, facts); err != nil {
+		return nil, err
+	}
 	res := &apiv1.ListProblemsResponse{Problems: problems.Find(facts)}
 	if q.GetWithLostWorkers() {
 		res.LostWorkers = problems.LostWorkers(facts.Lost)
 	}
 	return res, nil
+}
+
+// maxSchedulesChecked limits the schedules of a namespace that are searched for problems.
+const maxSchedulesChecked = 10_000
+
+// addBlockedWork adds the facts about work that makes no progress, and so leaves no trace in rates.
+func (s *server) addBlockedWork(v *fsm.View, f *problems.Facts) error {
+	ids, _, err := s.jobs.Retrying(f.Namespace, "", "", maxRetriesRead)
+	for i, left := 0, maxRetriesRead; err == nil && i < len(ids) && left > 0; i++ {
+		err = v.EachRetry(ids[i], func(r fsm.RetryView) bool {
+			f.AddRetry(ids[i], r)
+			left--
+			return left > 0
+		})
+	}
+	if err != nil {
+		return err
+	}
+	f.KeyWaiters = map[fsm.JobID]uint64{}
+	for _, a := range f.Attempts {
+		if f.KeyWaiters[a.Job], err = v.KeyWaiters(a.Job); err != nil {
+			return err
+		}
+	}
+	for after, read := "", 0; read == 0 || after != "" && read < maxSchedulesChecked; read += 100 {
+		var page []*fsm.ScheduleView
+		if page, after, err = v.Schedules(f.Namespace, after, 100); err != nil {
+			return err
+		}
+		f.Schedules = append(f.Schedules, slices.DeleteFunc(page, func(s *fsm.ScheduleView) bool { return s.Holding == nil })...)
+	}
+	f.FailedCompensations, f.MissingCompensations, err = v.FailedCompensations(f.Namespace)
+	return err
 }

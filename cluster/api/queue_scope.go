@@ -166,3 +166,25 @@ func (s *server) callScope(ctx context.Context) []string {
 	}
 	return nil
 }
+
+// mayReadStep keeps a worker whose token is scoped to queues from reading the journal or the
+// checkpoints of a step in another queue. It uses the view that serves the read, on any node.
+func mayReadStep(ctx context.Context, v *fsm.View, id, namespace, step string) error {
+	a := authz.FromContext(ctx)
+	if !a.ScopedToQueues() || a.Role != fsm.RoleWork {
+		return nil
+	}
+	job, err := existingJob(v, id, namespace)
+	if err != nil {
+		return err
+	}
+	queue, err := v.QueueOfStep(job, step)
+	if err != nil {
+		return err
+	}
+	at := &authz.Target{Namespace: convert.NamespaceOrDefault(namespace), Queues: []string{queue}}
+	if r := a.Check(authz.Rule{Roles: authz.Work, Scope: authz.Namespace}, at); r != nil {
+		return r
+	}
+	return nil
+}

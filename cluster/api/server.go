@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -92,6 +93,8 @@ type server struct {
 	workers workerCache
 	finder  *find.Finder
 	jobs    *jobindex.Index
+
+	backupMS atomic.Int64 // when it last served a backup
 }
 
 var _ apiv1connect.FanfoldHandler = (*server)(nil)
@@ -187,6 +190,7 @@ func (s *server) authenticator() *authz.Authenticator {
 		IgnoreTokens: s.cfg.IgnoreTokens,
 		Now:          s.cfg.Now,
 		Public:       func(r *http.Request) bool { return needsNoToken(r, pages) },
+		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) },
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },
 		Certificate:  func(r *http.Request) string { return callerOf(r).Name },
 		IsNode:       isNodeCall,

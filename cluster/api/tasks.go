@@ -120,7 +120,13 @@ var _ = declare("ListSaved", policy{roles: authz.Read | authz.Work, scope: authz
 func (s *server) ListSaved(
 	ctx context.Context, req *connect.Request[apiv1.ListSavedRequest],
 ) (*connect.Response[apiv1.ListSavedResponse], error) {
-	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListSaved, listSaved)
+	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListSaved,
+		func(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {
+			if err := mayReadStep(ctx, v, q.GetId(), q.GetNamespace(), q.GetStep()); err != nil {
+				return nil, err
+			}
+			return listSaved(v, q)
+		})
 }
 
 func listSaved(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {

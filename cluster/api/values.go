@@ -132,6 +132,9 @@ func (s *server) readValue(ctx context.Context, q *apiv1.ReadValueRequest, forwa
 	v := s.host.Machine().View()
 	defer v.Close()
 	j, err := jobView(v, id, ns)
+	if err == nil && q.GetJournal() != nil {
+		err = mayReadStep(ctx, v, q.GetId(), ns, q.GetJournal().GetStep())
+	}
 	if err != nil {
 		return err
 	}

@@ -7,28 +7,54 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/problems"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // intake reports a cluster that rejects new jobs, or is paused, for lack of disk space.
 func intake(s *apiv1.ClusterStatusResponse) (all []Check) {
 	if why := s.GetDisk().GetRejecting(); why != "" {
-		all = append(all, Check{"submissions", Fail, "The cluster rejects new jobs", why,
-			"enlarge the disks, or purge jobs: submissions then resume automatically"})
+		all = append(all, Check{"submissions", Fail, "The cluster rejects new jobs", why, "enlarge the disks, or " + freeSpace(s)})
 	}
 	if ms := s.GetDisk().GetPausedMs(); ms != 0 {
 		all = append(all, Check{"dispatch", Fail, "The cluster is paused",
 			"tasks, child jobs and scheduled runs are paused for lack of disk space, since " + time.UnixMilli(ms).UTC().Format(time.RFC3339),
-			"enlarge the disks, or delete finished jobs with fanfold queue set QUEUE --keep success:count=N: work then resumes automatically"})
+			"enlarge the disks, or " + freeSpace(s)})
 	}
 	return all
 }
+
+// freeSpace says how to delete what takes the most space.
+func freeSpace(s *apiv1.ClusterStatusResponse) string {
+	d := s.GetLargest()
+	what := fmt.Sprintf("(%s in queue %s) with `", humanize.Bytes(d.GetBytes()), d.GetQueue())
+	keepOne := func(state string) string {
+		return problems.Command(d.GetNamespace(), d.GetQueue(), "queue", "set", "--keep", state+":count=1") + "`"
+	}
+	switch d.GetKind() {
+	case "":
+		return "delete jobs; see docs/alerts.md#fanfoldjobsrejected"
+	case "replies":
+		return "delete replies " + what + problems.Command("default", d.GetNamespace(), "namespace", "purge-replies") + "`"
+	case "unfinished": // queue purge only cancels
+		return "give up the backlog " + what + keepOne("canceled") + " and `" + problems.Command(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
+	}
+	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind())
+}
+
+// rejoin is the procedure by which a node gets the leader's state on an empty disk.
+const rejoin = "while the other nodes are healthy, stop it, empty its data directory and start it with its usual command"
+
+// stalledAfter is how long a member may lag without applying an entry.
+const stalledAfter = 30 * time.Second
 
 // members checks the leader and the other nodes.
 func members(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
 	all := []Check{{About: "leader", Result: Pass, Says: fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm())}}
 	if s.GetLeaderId() == "" {
-		all[0] = Check{"leader", Fail, "The cluster has no leader", "no leader", "a majority of the nodes must be running and connected: check the members"}
+		all[0] = Check{"leader", Fail, "The cluster has no leader", "no leader", "a majority of the nodes must be running and connected: check the members; " +
+			"if a majority of the disks is lost, see docs/backup.md#recovering-from-the-loss-of-a-majority"}
 	}
 	for _, n := range s.GetNodes() {
 		about, node := "member "+n.GetId(), "Node "+n.GetId()
@@ -40,6 +66,10 @@ func members(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
 				"start the node, or check its --api and --raft ports; replace it only if its disk is lost; " +
 					"if it was scaled away, run fanfold cluster remove " + n.GetId()})
 			continue
+		case n.GetStalledMs() >= stalledAfter.Milliseconds():
+			all = append(all, Check{about, Warn, node + " is not catching up",
+				fmt.Sprintf("%d log entries behind, and has applied none for %s", n.GetBehind(), humanize.Millis(n.GetStalledMs())),
+				"read its log: a large snapshot takes minutes; if its disk has no room for one, then " + rejoin})
 		case n.GetBehind() > glance.BehindMax:
 			all = append(all, Check{about, Warn, node + " is lagging", fmt.Sprintf("%d log entries behind", n.GetBehind()),
 				"it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
@@ -140,6 +170,24 @@ func sharedLimits(s *apiv1.ClusterStatusResponse) (all []Check) {
 		}
 		all = append(all, Check{l.GetName(), Warn, "The cluster is near its limit on " + l.GetName(), says,
 			"find what creates them; see docs/reference/limits.md#shared-limits"})
+	}
+	return all
+}
+
+// certificateNotice is how long before its expiry a certificate is reported.
+const certificateNotice = 30 * 24 * time.Hour
+
+// expiry reports the credentials that will expire soon.
+func expiry(s *apiv1.ClusterStatusResponse) (all []Check) {
+	g := s.GetSafeguards()
+	if left := g.GetCertificateExpiresMs() - s.GetNowMs(); g.GetCertificateExpiresMs() != 0 && left < certificateNotice.Milliseconds() {
+		all = append(all, Check{"certificate of " + s.GetNodeId(), Warn, "The certificate of node " + s.GetNodeId() + " expires soon",
+			"expires in " + humanize.Millis(max(left, 0)), "renew the certificates with fanfold tls renew"})
+	}
+	if n := g.GetExpiringTokens(); n > 0 {
+		all = append(all, Check{"tokens", Warn, "A token expires soon",
+			fmt.Sprintf("%s will expire within a week, the first in %s", humanize.Plural(uint64(n), "token"), humanize.Millis(g.GetTokenExpiresMs()-s.GetNowMs())),
+			"replace those that applications use; fanfold token list shows them"})
 	}
 	return all
 }

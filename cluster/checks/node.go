@@ -43,9 +43,12 @@ func nodeDisk(s *apiv1.ClusterStatusResponse) []Check {
 		c.Says += fmt.Sprintf("; the state takes %s for %s of jobs", humanize.Bytes(d.GetStateBytes()), humanize.Bytes(d.GetKeptBytes()))
 	}
 	switch {
+	case s.GetSnapshotTooLarge():
+		c.Result, c.Title = Warn, "Node "+s.GetNodeId()+" has no room to catch up"
+		c.Next = "the leader's state does not fit beside this node's own: enlarge the disk, or " + rejoin
 	case s.GetDiskFull():
 		c.Result, c.Title = Warn, "The disk of node "+s.GetNodeId()+" is nearly full"
-		c.Next = "new jobs need " + humanize.Bytes(d.GetReservedBytes()) + " free: enlarge the disk, or purge jobs"
+		c.Next = "new jobs need " + humanize.Bytes(d.GetReservedBytes()) + " free: enlarge the disk, or " + freeSpace(s)
 	case d.GetStateBytes() > stateFactor*d.GetKeptBytes()+stateAllowance:
 		c.Result, c.Title = Warn, "Node "+s.GetNodeId()+" uses more disk space than its jobs need"
 		c.Next = "normal for two minutes after a purge; otherwise see docs/operations.md#disk-space"

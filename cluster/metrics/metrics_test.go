@@ -30,9 +30,9 @@ func (n node) Machine() *fsm.Machine { return n.m }
 
 func (n node) Status() api.Status {
 	return api.Status{
-		GivingWay: []string{"loud"},
-		Disk:      api.DiskStatus{StateBytes: 900, KeptBytes: 300, Rejecting: "low on disk space", Rejected: 4, PausedMS: 5},
-		NodeID:    "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
+		GivingWay: []string{"loud"}, CertificateExpires: time.Unix(99, 0),
+		Disk:   api.DiskStatus{StateBytes: 900, KeptBytes: 300, Rejecting: "low on disk space", Rejected: 4, PausedMS: 5},
+		NodeID: "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
 		Nodes: []api.NodeStatus{{ID: "n1", Reachable: true, Behind: 7}, {ID: "n2"}},
 	}
 }
@@ -71,7 +71,7 @@ func newNode(t *testing.T) node {
 	return node{m}
 }
 
-// scrapeHeld returns the metrics of a node with a held job.
+// scrapeHeld returns the metrics of a node with a held job, and a token that expires.
 func scrapeHeld(t *testing.T) string {
 	h := fsmtest.NewHarness(t)
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Task("f", dag.Step{Task: "f", Input: dag.Input()})) })
@@ -79,6 +79,10 @@ func scrapeHeld(t *testing.T) string {
 	hold := fsmtest.Failure(grants[0], "panic: a secret", false)
 	hold.GetFailTask().HeldAt = 1
 	h.Apply(hold)
+	for i, role := range []fsm.Role{fsm.RoleAdmin, fsm.RoleWork} {
+		c := &fsmpb.SetToken{Name: role.String(), Sha256: slices.Repeat([]byte{byte(role)}, 32), Role: uint32(role), ExpiresMs: int64(i) * 4e12}
+		h.Accepted(h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_SetToken{SetToken: c}}))
+	}
 	w := httptest.NewRecorder()
 	metrics.New(node{h.M}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	return w.Body.String()
@@ -86,6 +90,12 @@ func scrapeHeld(t *testing.T) string {
 
 func TestMetrics_NameAHeldFunctionWithoutItsData(t *testing.T) {
 	if text := scrapeHeld(t); !regexp.MustCompile(`held_info\{entry="1",namespace="\w+",reason="panic",task="f"} 1`).MatchString(text) {
+		t.Error(text)
+	}
+}
+
+func TestMetrics_TellWhenCredentialsExpire(t *testing.T) {
+	if text := scrapeHeld(t); !strings.Contains(text, `expiry_timestamp_seconds{role="work"} 4e+09`) || !strings.Contains(text, "expiry_timestamp_seconds 99") {
 		t.Error(text)
 	}
 }

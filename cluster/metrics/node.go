@@ -27,6 +27,8 @@ var (
 	nodeDiverged   = describe("node_state_diverged", "Whether this node's state differs from that of a majority of the voters.")
 	nodeDisputed   = describe("node_state_disputed", "Whether this node's state differs from another voter's while no majority agrees.")
 	nodeVerified   = describe("node_state_verified_index", "Last log index at which this node's state hash matched the majority's; 0 if none since it started.")
+	certificateEnd = describe("node_certificate_expiry_timestamp_seconds", "When this node's certificate expires; absent without TLS.")
+	tokenEnd       = describe("token_expiry_timestamp_seconds", "When the next token of a role expires; absent if none will.", "role")
 	throttled      = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
 	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 )
@@ -39,7 +41,7 @@ func (node) Describe(to chan<- *prometheus.Desc) {
 		nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeStateBytes, nodeKeptBytes, nodeRejecting,
 		nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead,
 		nodePaused, nodeDiverged, nodeDisputed, nodeVerified, throttled, members,
-		nodeStreams, nodeMaxStreams, nodeNoStream, nodeShed,
+		nodeStreams, nodeMaxStreams, nodeNoStream, nodeShed, certificateEnd, tokenEnd,
 	} {
 		to <- d
 	}
@@ -74,6 +76,10 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	for _, namespace := range s.GivingWay {
 		gauge(to, throttled, 1, namespace)
 	}
+	if !s.CertificateExpires.IsZero() {
+		gauge(to, certificateEnd, float64(s.CertificateExpires.Unix()))
+	}
+	n.collectTokens(to, s.ClockMS)
 	reached := 0
 	for _, m := range s.Nodes {
 		if m.Reachable {
@@ -86,4 +92,21 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge(to, members, float64(reached), "yes")
 	gauge(to, members, float64(len(s.Nodes)-reached), "no")
+}
+
+// collectTokens labels by role, because only administrators may see the names of tokens.
+func (n node) collectTokens(to chan<- prometheus.Metric, nowMS int64) {
+	set := n.Machine().Tokens()
+	if set == nil {
+		return
+	}
+	next := map[string]int64{}
+	for _, t := range set.List() {
+		if role := t.Role.String(); t.ExpiresMS > nowMS && (next[role] == 0 || t.ExpiresMS < next[role]) {
+			next[role] = t.ExpiresMS
+		}
+	}
+	for role, ms := range next {
+		gauge(to, tokenEnd, float64(ms/1000), role)
+	}
 }

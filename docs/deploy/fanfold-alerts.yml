@@ -160,3 +160,15 @@ groups:
         annotations:
           summary: 'The continuous backup of {{ $labels.job }} has fallen behind.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbackupbehind
+      - alert: FanfoldCertificateExpires
+        expr: min by (job) (fanfold_node_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: 'A certificate of {{ $labels.job }} expires within 30 days.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldcertificateexpires
+      - alert: FanfoldTokenExpires
+        expr: min by (job, role) (fanfold_token_expiry_timestamp_seconds) - time() < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: 'A token of {{ $labels.job }} with the role {{ $labels.role }} expires within a week.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldtokenexpires

@@ -316,3 +316,18 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldStateMismatch"}', value: 3}
+  - name: a certificate and a token enter their notice periods after 30 minutes
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_certificate_expiry_timestamp_seconds{job="f", instance="n1"}', values: 2593800x60}
+      - {series: 'fanfold_token_expiry_timestamp_seconds{job="f", instance="n1", role="work"}', values: 606600x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 32m
+        exp_samples:
+          - {labels: '{alertname="FanfoldCertificateExpires"}', value: 1}
+          - {labels: '{alertname="FanfoldTokenExpires"}', value: 1}

@@ -4,7 +4,6 @@
 {
 	const main = document.querySelector("main"), root = document.documentElement;
 	const job = new URL(location.href).searchParams.get("id");
-	const minAutoScale = 0.7; // below this, texts are hard to read, so the graph scrolls instead
 	let chosenScale; // undefined until the user zooms
 	let loading;
 
@@ -43,10 +42,14 @@
 	const view = () => main.querySelector(".view");
 	const scale = () => graph().getBoundingClientRect().width / graph().viewBox.baseVal.width;
 
+	function fittedScale() {
+		const { width, height } = graph().viewBox.baseVal;
+		return Math.min(1, (view().offsetWidth - 2) / width, (parseFloat(getComputedStyle(view()).maxHeight) - 2) / height);
+	}
+
 	function resize() {
 		if (!graph()) return;
-		const width = graph().viewBox.baseVal.width, fit = view().clientWidth / width;
-		root.style.setProperty("--graph-width", `${Math.floor(width * (chosenScale ?? (fit >= minAutoScale ? Math.min(1, fit) : 0.9)))}px`);
+		root.style.setProperty("--graph-width", `${Math.floor(graph().viewBox.baseVal.width * (chosenScale ?? fittedScale()))}px`);
 	}
 
 	// zoom scales the graph around a point of the window, by default the middle of the view.
@@ -60,9 +63,7 @@
 	}
 
 	function zoomToFit() {
-		const { width, height } = graph().viewBox.baseVal;
-		const fit = Math.min(1, view().offsetWidth / width, parseFloat(getComputedStyle(view()).maxHeight) / height) * 0.995;
-		zoom(chosenScale === undefined || Math.abs(scale() - fit) > 0.01 ? fit : 1);
+		zoom(Math.abs(scale() - fittedScale()) > 0.01 ? fittedScale() : 1);
 	}
 
 	// reveal scrolls the view to the first element that matches one of the selectors, unless it is in sight.

@@ -154,6 +154,7 @@ func (f *Facts) failingTasks() (all []found) {
 			all, failed[line.Task] = append(all, found{f.failing(line, e), line.Task}), e.within.failed
 		}
 	}
+	all = f.withRetrying(all)
 	slices.SortStableFunc(all, func(a, b found) int {
 		return cmp.Or(byUrgency(a.Problem, b.Problem), cmp.Compare(failed[b.name], failed[a.name]))
 	})

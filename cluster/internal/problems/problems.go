@@ -23,16 +23,21 @@ import (
 
 // Facts is what a node knows about a namespace.
 type Facts struct {
-	Namespace string
-	NowMS     int64 // wall time
-	Queues    []*apiv1.Queue
-	Waiting   []fsm.WaitingRoute
-	Attempts  []fsm.LongAttempt // those that have run for LongAttempt
-	Timelines []history.Timeline
-	Lost      []fsm.LostWorker    // newest first
-	Failing   []fsm.FailingWorker // those with MinWorkerFailures
-	Held      []fsm.HeldFunction  // of all namespaces
-	Succeeded map[string]int64    // by task: when it last succeeded; needed only with Failing
+	Namespace  string
+	NowMS      int64 // wall time
+	Queues     []*apiv1.Queue
+	Waiting    []fsm.WaitingRoute
+	Attempts   []fsm.LongAttempt // those that have run for LongAttempt
+	Timelines  []history.Timeline
+	Lost       []fsm.LostWorker    // newest first
+	Failing    []fsm.FailingWorker // those with MinWorkerFailures
+	Held       []fsm.HeldFunction  // of all namespaces
+	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing
+	Retrying   map[string]*Retries // by task
+	Schedules  []*fsm.ScheduleView
+	KeyWaiters map[fsm.JobID]uint64 // for the jobs of Attempts
+	// The dead compensation jobs, and the dead jobs that could not get one; newest first.
+	FailedCompensations, MissingCompensations []fsm.DeadView
 	// CommonError returns the error that most retrying tasks of a name have, or "". It is called
 	// only for a few failing tasks, and may be nil.
 	CommonError func(task string) string
@@ -66,6 +71,9 @@ var checks = []check{
 	{"HELD", (*Facts).heldFunctions, "more functions have held jobs", []string{"job", "list", "--state", "RETRY"}},
 	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
+	{"NOT_COMPENSATED", (*Facts).failedCompensations, "more workflows have failed compensations", []string{"dead", "list"}},
+	{"SCHEDULE_BLOCKED", (*Facts).blockedSchedules, "more schedules are blocked", []string{"schedule", "list"}},
+	{"KEY_HELD", (*Facts).heldKeys, "more attempts hold keys that jobs wait for", []string{"job", "list", "--state", "STARTED"}},
 	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},
 	{"WORKER_LOST", (*Facts).lostWorkers, "more workers were lost", []string{"worker", "list", "--lost"}},
 	{"INTERRUPTED", (*Facts).interruptedTasks, "more tasks keep being interrupted by shutdowns", []string{"worker", "list", "--lost"}},
@@ -167,6 +175,11 @@ func (f *Facts) command(words ...string) string {
 	return shellWords(words)
 }
 
+// Command returns a fanfold command in a namespace whose last argument is a name.
+func Command(namespace, name string, words ...string) string {
+	return (&Facts{Namespace: namespace}).commandOn(name, words...)
+}
+
 // commandOn returns a command whose argument is a name, which may look like a flag.
 func (f *Facts) commandOn(name string, words ...string) string {
 	if strings.HasPrefix(name, "-") {
@@ -195,7 +208,7 @@ func shellWords(words []string) string {
 	return text
 }
 
-var plainWord = regexp.MustCompile(`^[\w.,:/@+-]+$`)
+var plainWord = regexp.MustCompile(`^[\w.,:/@+=-]+$`)
 
 func quote(word string) string {
 	if plainWord.MatchString(word) {

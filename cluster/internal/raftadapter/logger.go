@@ -7,6 +7,9 @@ import (
 	"log"
 	"log/slog"
 	"slices"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -18,6 +21,27 @@ type raftLogger struct {
 	log  *slog.Logger
 	name string
 	args []any
+
+	mu     sync.Mutex
+	recent map[string]bool // what was logged in the period that began at since
+	since  time.Time
+}
+
+// Raft repeats its errors about a peer that is down several times a second. Each is logged once in
+// repeatPeriod.
+const repeatPeriod, maxRecent = time.Minute, 100
+
+// repeated reports whether a message was logged recently. Its first argument names the peer.
+func (l *raftLogger) repeated(msg string, args []any) bool {
+	key := fmt.Sprint(msg, args[:min(len(args), 2)])
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.since) > repeatPeriod || len(l.recent) == maxRecent {
+		l.recent, l.since = map[string]bool{}, time.Now()
+	}
+	seen := l.recent[key]
+	l.recent[key] = true
+	return seen
 }
 
 // NewLogger returns a logger for Raft that writes to log.
@@ -36,6 +60,9 @@ func slogLevel(level hclog.Level) slog.Level {
 }
 
 func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
+	if level >= hclog.Warn && strings.HasPrefix(msg, "failed to ") && l.repeated(msg, args) {
+		level = hclog.Info
+	}
 	if to := slogLevel(level); l.log.Enabled(context.Background(), to) {
 		printed := slices.Clone(args)
 		for i, arg := range printed {

@@ -56,6 +56,9 @@ func (k *sink) Close() error {
 	_ = k.to.Close()
 	<-k.built
 	k.store.received.Store(k.state)
+	if k.err == nil {
+		k.store.replica.SnapshotTooLarge.Store(false)
+	}
 	return k.report(k.err)
 }
 
@@ -75,6 +78,7 @@ func (k *sink) Cancel() error {
 func (k *sink) report(err error) error {
 	switch r := k.store.replica; {
 	case errors.Is(err, syscall.ENOSPC):
+		r.SnapshotTooLarge.Store(true)
 		r.logger.Error("snapshot rejected: the disk has no room for the leader's state beside this node's own. Make room, or stop "+
 			"this node, empty its data directory and start it with its usual command", "error", err)
 	case err != nil:

@@ -48,6 +48,9 @@ type Replica struct {
 	applying   atomic.Pointer[[]*raft.Log] // entries being applied
 	AfterApply func()                      // called after commands were applied; set it before Raft starts
 
+	// SnapshotTooLarge is set from a snapshot for which the disk has no room until one is received.
+	SnapshotTooLarge atomic.Bool
+
 	mu      sync.RWMutex
 	current *fsm.Machine
 	broken  bool // a write failed, so nothing more is applied

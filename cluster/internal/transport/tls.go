@@ -59,6 +59,14 @@ func OpenTLS(dir, nodeID string, logger *slog.Logger) (*TLS, error) {
 	return &TLS{folder: folder, logger: logger, open: map[*peerConn]bool{}}, nil
 }
 
+// Expires returns when the node's certificate expires, or the zero time if s is nil.
+func (s *TLS) Expires() time.Time {
+	if s == nil {
+		return time.Time{}
+	}
+	return s.folder.Current().Cert.Leaf.NotAfter
+}
+
 // track registers a connection after its handshake.
 func (s *TLS) track(conn *peerConn, chain []*x509.Certificate) {
 	s.mu.Lock()

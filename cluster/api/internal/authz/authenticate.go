@@ -23,6 +23,8 @@ type Authenticator struct {
 
 	// Public reports whether a request needs no authentication.
 	Public func(*http.Request) bool
+	// Stream reports whether a request can stay open indefinitely.
+	Stream func(*http.Request) bool
 	// RuleOf returns the rule that a request must satisfy before it reaches its handler.
 	RuleOf func(*http.Request) Rule
 	// Certificate returns the name in a request's client certificate, or "".
@@ -37,6 +39,7 @@ type Authenticator struct {
 type Node interface {
 	Machine() *fsm.Machine
 	Leading() (*engine.Engine, bool)
+	LeaderAPI() (address string, known bool)
 }
 
 // recheckInterval is how often the token of a long-running call is validated again.
@@ -98,7 +101,11 @@ func (s *Authenticator) Wrap(next http.Handler) http.Handler {
 			if rule.Audit || by.secret != "" || r.Method == http.MethodPost && s.isPage(r) {
 				r = (&Actor{Identity: by}).attachTo(r)
 			}
-			next.ServeHTTP(w, r)
+			if node || s.IgnoreTokens || !s.Stream(r) {
+				next.ServeHTTP(w, r)
+			} else { // the first token ends the stream, and its caller is checked when it reconnects
+				s.serveWhileValid(next, w, r, func() bool { return s.tokens() == nil })
+			}
 			return
 		}
 		if s.PagesPath != "" && r.URL.Path == s.PagesPath+signInPage {
@@ -115,6 +122,8 @@ func (s *Authenticator) Wrap(next http.Handler) http.Handler {
 			s.Reject(w, r, CodeUnauthenticated,
 				"authentication required: pass a token with --token, FANFOLD_TOKEN or a context; an admin can create one "+
 					"with `fanfold token create`")
+		case !ok && s.mayLackTokens():
+			s.Reject(w, r, "NO_LEADER", "this node does not know the token, and has no leader to tell it about new ones: try again, or use another node")
 		case !ok:
 			s.Reject(w, r, CodeUnauthenticated,
 				"the token is invalid, revoked or expired: create a new one with `fanfold token create`")
@@ -157,6 +166,15 @@ func (s *Authenticator) findToken(ctx context.Context, secret string) (token fsm
 		case <-time.After(TokenPollInterval):
 		}
 	}
+}
+
+// mayLackTokens reports whether this node may have missed the creation of a token.
+func (s *Authenticator) mayLackTokens() bool {
+	if _, leading := s.Node.Leading(); leading {
+		return false
+	}
+	_, known := s.Node.LeaderAPI()
+	return !known
 }
 
 // user returns the dashboard user who has signed in. by is nil if nobody has, or if the user with

@@ -101,7 +101,7 @@ func Namespace(n *fsm.NamespaceView) *apiv1.Namespace {
 		Name: n.Name, UnfinishedJobs: n.Used.Jobs, EndedJobs: n.Ended, Bytes: n.Used.Bytes, WaitingTasks: n.Waiting,
 		RunningTasks: n.Running,
 		Workers:      n.Workers, Schedules: n.Schedules, Webhooks: n.Webhooks, Batches: n.Batches, Deleting: n.Deleting,
-		DeletedJobs: n.Removed,
+		DeletedJobs: n.Removed, ReplyBytes: n.Replies,
 	}
 	if q := n.Quota; n.Bounded {
 		out.Quota = &apiv1.Quota{Jobs: &q.Jobs, Bytes: &q.Bytes, Slots: &q.Slots}
