@@ -32,10 +32,14 @@ import (
 )
 
 func main() {
+	stopOn := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if len(os.Args) > 1 && os.Args[1] == "server" {
-		nodeproc.Reexec() // before signal handling starts, because exec would lose a pending signal
+		nodeproc.Reexec()                    // before signal handling starts, because exec would lose a pending signal
+		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+			stopOn = append(stopOn, syscall.SIGHUP)
+		}
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), stopOn...)
 	go func() {
 		<-ctx.Done()
 		stop() // a second signal ends the process at once

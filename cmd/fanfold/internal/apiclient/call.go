@@ -28,7 +28,11 @@ func extraTime(request any) time.Duration {
 	case *apiv1.HashStateRequest, *apiv1.AddNodeRequest, *apiv1.RemoveNodeRequest, *apiv1.TransferLeadershipRequest,
 		*apiv1.FinishUpgradeRequest, *apiv1.PurgeQueueRequest, *apiv1.BackfillScheduleRequest:
 		return slowCallTimeout
-	case *apiv1.ListVersionsRequest:
+	case *apiv1.GetNamespaceRequest:
+		if q.GetStorage() {
+			return slowCallTimeout
+		}
+	case *apiv1.ListVersionsRequest, *apiv1.RetryJobRequest:
 		return 5 * time.Second
 	case interface{ GetWaitMs() int64 }:
 		return time.Duration(q.GetWaitMs()) * time.Millisecond

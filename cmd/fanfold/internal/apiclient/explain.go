@@ -77,6 +77,10 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA",
 			fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
+	if text := failed.Message(); transient(err) && (strings.Contains(text, "tls: ") || strings.Contains(text, "certificate")) {
+		return exit.With(exit.Unavailable, "check the dates, the CA and the host names of both certificates; see `fanfold tls --help`",
+			fmt.Errorf("TLS with %s has failed: %s", strings.Join(c.addresses, ", "), text))
+	}
 	if transient(err) {
 		return exit.With(exit.Unavailable,
 			"start a node with `fanfold dev`, or set --address or FANFOLD_ADDR (host:port,host:port)",

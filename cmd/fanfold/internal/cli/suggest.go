@@ -29,6 +29,9 @@ func unknownCommand(parent *cobra.Command, name string) error {
 		}
 	}
 	hint := "see `" + parent.CommandPath() + " --help` for its commands"
+	if !parent.HasParent() && strings.TrimSuffix(name, "s") == "task" {
+		suggestions = []string{"fanfold workflow list", "fanfold job list"}
+	}
 	if len(suggestions) > 0 {
 		hint = "did you mean `" + strings.Join(suggestions, "` or `") + "`?"
 	}

@@ -185,7 +185,7 @@ func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 // upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
 func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 	newest, at := s.GetNewestVersion(), s.GetClusterVersion()
-	if newest <= at {
+	if newest <= at || s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0 { // an empty node does not know the version
 		return ""
 	}
 	var old, silent []string

@@ -18,7 +18,7 @@ import (
 
 func namespaceCmd(a *cli.App) *cobra.Command {
 	cmd := cli.Group("namespace", "Manage namespaces and their quotas", namespaceListCmd(a), namespaceShowCmd(a),
-		namespaceSetCmd(a), namespaceDeleteCmd(a))
+		namespaceSetCmd(a), namespaceStorageCmd(a), namespacePurgeRepliesCmd(a), namespaceDeleteCmd(a))
 	cmd.Example = cli.Examples(
 		"fanfold namespace list",
 		"fanfold namespace set eu --slots 50",
@@ -175,7 +175,7 @@ which clients do automatically. Tasks over --slots wait.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&jobs, "jobs", "", "maximum number of unfinished jobs, or none")
-	flags.StringVar(&bytes, "bytes", "", "maximum total size of job inputs and results, such as 10GB, or none")
+	flags.StringVar(&bytes, "bytes", "", "maximum total size of inputs, results and replies, such as 10GB, or none")
 	flags.StringVar(&rate, "rate", "", "maximum submission rate, such as 500/1s, or none")
 	flags.StringVar(&slots, "slots", "", "maximum number of running tasks, or none")
 	return cmd

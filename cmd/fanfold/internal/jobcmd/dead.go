@@ -86,7 +86,7 @@ func deadListCmd(a *cli.App) *cobra.Command {
 				rows.Add("JOB", "DIED", "WORKFLOW", "STEP", "QUEUE", "GROUP", "ERROR")
 				for _, j := range answer.GetJobs() {
 					rows.Add(j.GetId(), ago(j.GetFinishedMs()), j.GetWorkflow(), j.GetStep(), j.GetQueue(),
-						j.GetFingerprint(), j.GetErrorType()+": "+j.GetMessage())
+						j.GetFingerprint(), rows.Error(j.GetErrorType(), j.GetMessage()))
 				}
 			})
 		},
@@ -133,7 +133,7 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 				for _, g := range answer.GetGroups() {
 					rows.Add(g.GetFingerprint(), g.GetJobs(), ago(g.GetFirstMs()), ago(g.GetLastMs()),
 						strings.Join(g.GetWorkflows(), ","),
-						g.GetNewest().GetId(), g.GetNewest().GetErrorType()+": "+g.GetNewest().GetMessage())
+						g.GetNewest().GetId(), rows.Error(g.GetNewest().GetErrorType(), g.GetNewest().GetMessage()))
 				}
 			})
 		},

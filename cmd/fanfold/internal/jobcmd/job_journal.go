@@ -86,12 +86,13 @@ func journalRows(rows *output.Rows, journal *apiv1.ListJournalResponse) {
 		if e.GetOccurrence() > 1 {
 			name += fmt.Sprintf(" #%d", e.GetOccurrence())
 		}
-		rows.Add(e.GetNumber(), e.GetKind(), name, e.GetState(), time.UnixMilli(e.GetStartedMs()).UTC().Format(time.RFC3339), output.Dash(entryOutcome(e)))
+		rows.Add(e.GetNumber(), e.GetKind(), name, e.GetState(), time.UnixMilli(e.GetStartedMs()).UTC().Format(time.RFC3339),
+			output.Dash(entryOutcome(e, rows.Wrapped)))
 	}
 }
 
 // entryOutcome says what an entry has recorded, or what it waits for.
-func entryOutcome(e *apiv1.JournalEntry) string {
+func entryOutcome(e *apiv1.JournalEntry, wholeError bool) string {
 	var notes []string
 	if e.GetJob() != "" {
 		notes = append(notes, "job "+e.GetJob())
@@ -101,7 +102,11 @@ func entryOutcome(e *apiv1.JournalEntry) string {
 	}
 	switch {
 	case e.GetError() != nil:
-		notes = append(notes, shortened(cmp.Or(wording.Failure(e.GetError()), e.GetError().GetType())))
+		text := cmp.Or(wording.Failure(e.GetError()), e.GetError().GetType())
+		if !wholeError {
+			text = shortened(text)
+		}
+		notes = append(notes, text)
 	case e.GetLarge():
 		notes = append(notes, fmt.Sprintf("%d bytes", e.GetSize()))
 	case e.GetValue() != nil:

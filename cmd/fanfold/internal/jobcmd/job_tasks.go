@@ -87,7 +87,7 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 						text = t.GetWarning()
 					}
 					if t.GetErrorType() != "" {
-						text = t.GetErrorType() + ": " + t.GetErrorMessage()
+						text = rows.Error(t.GetErrorType(), t.GetErrorMessage())
 					}
 					add(t.GetRun()+1, t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
 						output.Dash(t.GetWorker()),

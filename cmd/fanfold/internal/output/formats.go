@@ -21,7 +21,7 @@ type Format string
 
 const (
 	Table Format = "table" // on a terminal, lines are truncated to fit
-	Wide  Format = "wide"  // a table that is never truncated
+	Wide  Format = "wide"  // a table that is never wrapped
 	JSON  Format = "json"
 	Lines Format = "jsonl" // one list item per line
 	YAML  Format = "yaml"

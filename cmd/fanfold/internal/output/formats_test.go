@@ -67,15 +67,15 @@ func TestPrinter_WhatHasNoNameSaysSo(t *testing.T) {
 	}
 }
 
-func TestFitter_EndsLinesAtTheBorder(t *testing.T) {
+func TestFitter_WrapsBetweenWordsButNotInCommands(t *testing.T) {
 	var out bytes.Buffer
-	f := &fitter{to: &out, width: 6}
-	for _, piece := range []string{"abc", "déf\nghi", "jklm\n"} {
+	f := &fitter{to: &out, width: 12}
+	for _, piece := range []string{"abc", "déf   ghi\nid   no such", " file\nnext: fanfold queue purge 'a  b'; wait\n"} {
 		if n, err := f.Write([]byte(piece)); n != len(piece) || err != nil {
 			t.Fatal(n, err)
 		}
 	}
-	if want := "abcdéf\nghijk…\n"; out.String() != want {
+	if want := "abcdéf   ghi\nid   no such\n    file\nnext:\n    fanfold queue purge 'a  b';\n    wait\n"; out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
 }

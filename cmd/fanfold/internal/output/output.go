@@ -69,18 +69,22 @@ func (p Printer) Value(v any, table func(*Rows)) error {
 }
 
 func (p Printer) rows(table func(*Rows)) error {
-	to := p.Out
-	if p.Format == Table {
-		to = fitToTerminal(p.Out)
+	to, width := p.Out, terminalWidth(p.Out)
+	wrapped := p.Format == Table && width > 0
+	if wrapped {
+		to = &fitter{to: to, width: width}
 	}
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
-	rows := &Rows{w: w}
+	rows := &Rows{w: w, Wrapped: wrapped}
 	table(rows)
 	return w.Flush()
 }
 
 // Rows collects the lines of a table.
-type Rows struct{ w io.Writer }
+type Rows struct {
+	w       io.Writer
+	Wrapped bool // the table goes to a terminal, on which long rows wrap
+}
 
 // Add appends a row. Line breaks inside a cell become spaces, and other control characters are made
 // visible.

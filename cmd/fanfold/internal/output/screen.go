@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 )
@@ -25,13 +26,21 @@ func (s *Screen) Write(p []byte) (int, error) { return s.buf.Write(p) }
 
 // Draw shows what was written since the last call, truncated to the terminal's height.
 func (s *Screen) Draw() error {
-	_, height, err := term.GetSize(int(s.on.Fd()))
+	width, height, err := term.GetSize(int(s.on.Fd()))
 	if err != nil || height < 2 {
-		height = 24
+		width, height = 80, 24
 	}
-	_, err = s.on.Write(frame(s.buf.Bytes(), height))
+	_, err = s.on.Write(frame(s.buf.Bytes(), max(2, height-overflow(s.buf.Bytes(), width))))
 	s.buf.Reset()
 	return err
+}
+
+// overflow returns how many more rows than lines a text takes, where the terminal wraps it.
+func overflow(text []byte, width int) (rows int) {
+	for line := range bytes.Lines(text) {
+		rows += max(0, utf8.RuneCount(line)-2) / max(width, 1)
+	}
+	return rows
 }
 
 // frame returns the bytes that overwrite the previous frame: each line clears to its right, and the

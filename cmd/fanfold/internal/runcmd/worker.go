@@ -2,6 +2,7 @@ package runcmd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -171,7 +172,13 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command belong to the command
-	flags.StringVar(&task, "task", "", "name of the task to run")
+	flags.Func("task", "`name` of the task to run", func(name string) error {
+		if task != "" && task != name {
+			fmt.Fprintf(a.Err, "warning: a worker runs one --task, the last: start another worker for %s\n", task)
+		}
+		task = name
+		return nil
+	})
 	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")

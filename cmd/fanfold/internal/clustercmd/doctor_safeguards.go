@@ -1,0 +1,39 @@
+package clustercmd
+
+import (
+	"net"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// maxBackupAge leaves a daily backup some slack.
+const maxBackupAge = 48 * time.Hour
+
+// checkSafeguards warns about what a cluster on network addresses lacks for production.
+func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe) (all []Finding) {
+	g := s.GetSafeguards()
+	if g == nil || !slices.ContainsFunc(s.GetNodes(), onNetwork) {
+		return nil
+	}
+	if g.GetCertificateExpiresMs() == 0 {
+		all = append(all, Finding{"TLS", Warn, "the nodes are on network addresses, without encryption", "see docs/security.md"})
+	}
+	if !g.GetTokens() {
+		all = append(all, Finding{"tokens", Warn, "whoever can connect may do everything", "see docs/security.md"})
+	}
+	backedUp := func(p apiclient.Probe) bool {
+		return s.GetNowMs()-p.Status.GetSafeguards().GetBackupMs() < maxBackupAge.Milliseconds()
+	}
+	if !slices.ContainsFunc(nodes, backedUp) {
+		all = append(all, Finding{"backup", Warn, "no node has served one in the last two days, or since it started", "see docs/backup.md"})
+	}
+	return all
+}
+
+func onNetwork(n *apiv1.Node) bool {
+	host, _, err := net.SplitHostPort(n.GetApiAddress())
+	return err == nil && host != "localhost" && !net.ParseIP(host).IsLoopback()
+}
