@@ -108,6 +108,12 @@ func (s *site) check(err error) {
 // start starts nodes as a service manager would, and waits until they are ready.
 func (s *site) start(nodes ...*node) {
 	s.t.Helper()
+	s.launch(nodes...)
+	s.awaitReady(nodes...)
+}
+
+func (s *site) launch(nodes ...*node) {
+	s.t.Helper()
 	for _, n := range nodes {
 		args := child.Cluster{Command: []string{"-c", n.limit + ` && exec "$0" "$@"`, *fanfold, "server"}, Peers: s.peers}.
 			Args(n.Node, "--wait-for-peers")
@@ -130,7 +136,6 @@ func (s *site) start(nodes ...*node) {
 		}()
 		s.t.Cleanup(n.kill)
 	}
-	s.awaitReady(nodes...)
 }
 
 func (s *site) awaitReady(nodes ...*node) {
@@ -245,10 +250,10 @@ func (s *site) client() *sdk.Client {
 }
 
 // work runs a worker until the test ends.
-func (s *site) work(cfg sdk.WorkerConfig, task sdk.Registrable) {
+func (s *site) work(cfg sdk.WorkerConfig, tasks ...sdk.Registrable) {
 	cfg.DrainTimeout = time.Millisecond
 	w := sdk.NewWorker(s.client(), cfg)
-	w.Register(task)
+	w.Register(tasks...)
 	go func() {
 		if err := w.Run(s.ctx); s.ctx.Err() == nil {
 			s.fail(fmt.Errorf("a worker stopped: %v", err))
