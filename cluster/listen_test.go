@@ -176,7 +176,7 @@ func TestIdlers_MakeRoomAndCallsGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		end := make(chan struct{})
-		server := (&Node{cfg: Config{OpenFiles: 4}}).newServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		server := (&Node{cfg: Config{OpenFiles: 4}, logger: slog.New(slog.DiscardHandler)}).newServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/stream" {
 				w.(http.Flusher).Flush()
 				<-end

@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -69,6 +70,16 @@ func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").s
 // map. It panics outside a task.
 func Headers(ctx context.Context) map[string]string {
 	return link.OwnHeaders(attemptOf(ctx, "Headers").msg.Headers)
+}
+
+// LastAttempt reports whether the running task, or step of a durable function, has no further attempt
+// under its retry policy. A permanent error or a deadline can end it earlier. It is always false with
+// nodes before release 0.5, and panics outside a task.
+func LastAttempt(ctx context.Context) bool {
+	a := attemptOf(ctx, "LastAttempt")
+	attempt, _ := a.counts()
+	step, _ := replay.StepOf(ctx)
+	return a.msg.MaxAttempts > 0 && attempt >= int(cmp.Or(step.MaxAttempts(), a.msg.MaxAttempts))
 }
 
 // Key returns the task's idempotency key, job/step/shard, which is the same in every attempt on

@@ -65,7 +65,9 @@ func (s *server) ClusterStatus(
 		}
 		res.Safeguards = s.safeguards(&st)
 		if st.DiskFull || st.Disk.Rejecting != "" || st.Disk.PausedMS != 0 {
-			res.Largest = largestData(v)
+			if d, err := v.LargestData(); err == nil { // the status is of use without it
+				res.Largest = &apiv1.StoredData{Namespace: d.Namespace, Queue: d.Queue, Kind: d.Kind, Bytes: d.Bytes}
+			}
 		}
 		v.Close()
 	}

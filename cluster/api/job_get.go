@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -280,4 +281,21 @@ func knownJobs(v *fsm.View, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse
 		res.Jobs = append(res.Jobs, known)
 	}
 	return res, nil
+}
+
+var _ = declare("FindJob", policy{roles: authz.Read, scope: authz.Namespace})
+
+// FindJob looks a job up by a key.
+func (s *server) FindJob(ctx context.Context, req *connect.Request[apiv1.FindJobRequest]) (*connect.Response[apiv1.FindJobResponse], error) {
+	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.FindJob, func(v *fsm.View, q *apiv1.FindJobRequest) (*apiv1.FindJobResponse, error) {
+		ns, err := convert.ParseNamespace(q.GetNamespace())
+		if err = cmp.Or(err, convert.CheckName("workflow", q.GetWorkflow()), convert.CheckName("key", q.GetKey())); err != nil {
+			return nil, err
+		}
+		id, err := v.FindJob(ns, q.GetWorkflow(), q.GetKey(), q.GetSharedScope())
+		if id.IsZero() {
+			return &apiv1.FindJobResponse{}, err
+		}
+		return &apiv1.FindJobResponse{Job: id.String()}, nil
+	})
 }

@@ -140,6 +140,7 @@ var calls = map[string]struct {
 	"ReplayDelivery":     {"operate", codeNotFound, audited | noQueueEffect},
 	"SaveTask":           {"work backup", codeNotFound, 0},
 	"TellJob":            {"work backup", codeNotFound, 0},
+	"FindJob":            {"read submit operate", authz.CodeForbidden, 0},
 	"ListSaved":          {"read submit work operate backup", codeNotFound, 0},
 	"ListJournal":        {"read submit work operate backup", codeNotFound, 0},
 	"KnownJobs":          {"read submit work operate backup", authz.CodeForbidden, 0},

@@ -4493,7 +4493,8 @@ type FailTask struct {
 	// The step of a durable function that failed; from version 6. If the task has no attempt left,
 	// the error is recorded as this entry and the function continues.
 	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
-	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"` // as in apiv1.Failure; from version 7
+	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`                // as in apiv1.Failure; from version 7
+	MaxAttempts   uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // as in apiv1.Failure; from version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4622,6 +4623,13 @@ func (x *FailTask) GetStep() *JournalRecord {
 func (x *FailTask) GetHeldAt() uint64 {
 	if x != nil {
 		return x.HeldAt
+	}
+	return 0
+}
+
+func (x *FailTask) GetMaxAttempts() uint32 {
+	if x != nil {
+		return x.MaxAttempts
 	}
 	return 0
 }
@@ -8442,7 +8450,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xdb\x03\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xfe\x03\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8457,7 +8465,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05stuck\x18% \x01(\bR\x05stuck\x12\x14\n" +
 	"\x05crash\x18& \x01(\bR\x05crash\x121\n" +
 	"\x04step\x184 \x01(\v2\x1d.fanfold.fsm.v1.JournalRecordR\x04step\x12\x17\n" +
-	"\aheld_at\x185 \x01(\x04R\x06heldAt\"{\n" +
+	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
+	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\"{\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +

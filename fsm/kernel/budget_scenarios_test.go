@@ -130,7 +130,7 @@ var scenarios = withSamples(map[string]scenario{
 		_, grants := w.startedJobs()
 		c := &fsmpb.AnnounceWorkflows{Session: grants[0].Session, Release: make([]byte, 16)}
 		for i := range scenarioJobs {
-			c.Workflows = append(c.Workflows, &fsmpb.Workflow{Name: fmt.Sprint(w.name("w"), i)})
+			c.Workflows = append(c.Workflows, &fsmpb.Workflow{Name: fmt.Sprint(w.name("w"), 10_000+i)})
 		}
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_AnnounceWorkflows{AnnounceWorkflows: c}})
 	},

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -174,6 +175,9 @@ func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retent
 				t.setAside(q, k, j)
 				continue
 			}
+			if t.setDescendantsAside(q, k, j) {
+				break // the page is outdated
+			}
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
 			manage.Purge(t.Core(), j)
 		}
@@ -245,6 +249,31 @@ func (t Tx) setAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) {
 	t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
 	k.Aside.Add(j.Bytes)
 	t.recheckLater(q, j, j.Bytes)
+}
+
+// maxTies limits how many jobs setDescendantsAside looks at.
+const maxTies = 100
+
+// setDescendantsAside sets the needed jobs aside that ended at the same time as j, and reports whether
+// there were any. The child whose failure has ended j is one of them, and comes after it in the index.
+func (t Tx) setDescendantsAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) (found bool) {
+	if g := j.Plan.Graph; j.State == record.JobSuccess || !g.Parental() && len(g.FunctionSteps()) == 0 || !t.Since(meta.VersionStableIDs) {
+		return false
+	}
+	var ties []record.JobID
+	low, high := record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID), record.KeyRetained(q.ID, j.State, j.FinishedMS+1, record.JobID{})
+	t.Ascend(append(low, 0), high, maxTies, func(key, _ []byte) {
+		_, id := record.ParseRetained(key)
+		ties = append(ties, id)
+	})
+	t.Spend(txn.KeyCost * len(ties))
+	for _, id := range ties {
+		if c := t.Job(id); c != nil && c.State == j.State && c.FinishedMS == j.FinishedMS && manage.StillNeeded(t.Core(), c) {
+			t.setAside(q, k, c)
+			found = true
+		}
+	}
+	return found
 }
 
 func (t Tx) recheckLater(q *dispatch.Queue, j *job.Job, bytes uint64) {

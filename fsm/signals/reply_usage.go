@@ -13,13 +13,13 @@ func (t Tx) countReply(j *job.Job, q *Request) {
 	if len(q.Value) > 0 && t.Since(meta.VersionAccounts) {
 		home := t.Home(j)
 		q.account = home.ID
-		t.Core().M.Names.AddReplyBytes(home, int64(len(q.Value)))
+		t.ChargeReplies(home, int64(len(q.Value)))
 	}
 }
 
 func (t Tx) uncountReply(q *Request) {
 	if q.account != 0 {
-		t.Core().M.Names.AddReplyBytes(t.M.QueueByID(q.account), -int64(len(q.Value)))
+		t.ChargeReplies(t.M.QueueByID(q.account), -int64(len(q.Value)))
 		q.account = 0
 	}
 }

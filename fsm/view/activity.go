@@ -82,7 +82,7 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 	if group != nil {
 		seq = group.Seq
 	} else if s.Kind == dag.StepTask {
-		a.Attempt, a.MaxAttempts = tk.Attempts+1, job.MaxAttempts(v.Disk, j.Ref(i), s)
+		a.Attempt, a.MaxAttempts = tk.Attempts+1, max(job.MaxAttempts(v.Disk, j.Ref(i), s), uint32(tk.RaisedLimit))
 		if tk.Tries > 0 {
 			a.LastError = refusal.Truncate(wording.Failure(v.lastError(j.Ref(i))), errorPrefixBytes)
 		}

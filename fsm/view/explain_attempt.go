@@ -31,7 +31,7 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 		r.Text = "the free workers keep failing this task; waiting for another"
 	default:
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry",
-			tk.Attempts, job.MaxAttempts(x.v.Disk, ref, x.sp.Step), a.Worker, x.lastError(ref))
+			tk.Attempts, max(job.MaxAttempts(x.v.Disk, ref, x.sp.Step), uint32(tk.RaisedLimit)), a.Worker, x.lastError(ref))
 	}
 	return r
 }

@@ -177,3 +177,26 @@ func (v View) Budget() (b Budget, used Tally, err error) {
 	}
 	return b, used, nil
 }
+
+// StoredData is the size of a queue's jobs in one state, or of their replies.
+type StoredData struct {
+	Namespace, Queue string
+	Kind             string // unfinished, success, failure, canceled or replies
+	Bytes            uint64
+}
+
+// LargestData returns what takes the most space.
+func (v View) LargestData() (largest StoredData, err error) {
+	defer record.Catch(&err)
+	const jobOverhead = 256 // roughly what a job takes besides its input and results
+	for _, b := range v.Disk.ScanTag(record.TagQueue) {
+		q := dispatch.DecodeQueue(0, b)
+		used := append(q.Ended[:], q.Live, dispatch.Usage{Bytes: q.ReplyBytes})
+		for i, kind := range []string{"success", "failure", "canceled", "unfinished", "replies"} {
+			if size := used[i].Bytes + used[i].Jobs*jobOverhead; size > largest.Bytes {
+				largest = StoredData{q.Namespace, q.Name, kind, size}
+			}
+		}
+	}
+	return largest, nil
+}

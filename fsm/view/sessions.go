@@ -140,7 +140,7 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 	}
 	return txn.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
-		Attempt: tk.Attempts + 1, Crashes: tk.Crashes,
+		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, MaxAttempts: s.Options.WithDefaults().Retry.MaxAttempts,
 		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
 		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),

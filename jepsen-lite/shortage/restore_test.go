@@ -72,7 +72,11 @@ func TestRestore_RepeatsNoEffectUnderAnotherKey(t *testing.T) {
 	s.start(s.nodes...)
 	s.work(sdk.WorkerConfig{Slots: 10 * jobs}, saga, steps, many)
 	c, dir := s.client(), t.TempDir()
-	go func() { _, _ = s.command("backup", dir+"/backups/", "--follow") }()
+	go func() {
+		if out, err := s.command("backup", dir+"/backups/", "--follow", "--keep", "2"); l.size() == 0 { // the restore ends it too
+			s.fail(fmt.Errorf("the backup has ended: %v: %s", err, out))
+		}
+	}()
 	s.awaitBackup()
 	var ofSteps []*sdk.Job[string]
 	for i := range jobs {

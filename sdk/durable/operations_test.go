@@ -409,3 +409,22 @@ func TestCompleted_YieldsTheSameOrderInEachReplay(t *testing.T) {
 		w.wantEffects("0 1 2 3 5")
 	})
 }
+
+func TestLastAttempt_FollowsThePolicyThatApplies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		attempts := func(n int) sdk.AnyOption { return sdk.Retry(sdk.RetryPolicy{MaxAttempts: n, First: time.Second}) }
+		fail := func(ctx context.Context) (int, error) {
+			w.note(ctx, fmt.Sprint(sdk.LastAttempt(ctx)))
+			return 0, errDeclined
+		}
+		task := sdk.NewTask("t", func(ctx context.Context, _ int) (int, error) { return fail(ctx) }, attempts(1))
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			_, _ = durable.StepWith(ctx, "own", fail, attempts(3))
+			_, _ = durable.Step(ctx, "plain", fail)
+			return durable.Call(ctx, task, 0)
+		}, attempts(2))
+		w.serve(f, task)
+		wantFailure(w, submit(w, f, 0))
+		w.wantEffects("false false true false true true")
+	})
+}

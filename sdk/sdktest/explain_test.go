@@ -167,7 +167,7 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 		submit(mail, sdk.Partition("acme")) // takes the first turn
 		second, third := submit(mail, sdk.Partition("acme")), submit(mail, sdk.Partition("acme"))
 		if r := explained(t, client, second, "LIMIT_FULL",
-			"queue narrow in partition acme is at its rate limit of 1 attempts per 60000 ms"); r.Position != 1 || in(r.UntilMs) != time.Minute {
+			"queue narrow in partition acme is at its rate limit of 1 attempts per 1m0s"); r.Position != 1 || in(r.UntilMs) != time.Minute {
 			t.Errorf("the second is at place %d and waits %v", r.Position, in(r.UntilMs))
 		}
 		if r := explained(t, client, third, "LIMIT_FULL", "queue narrow"); r.Position != 2 || r.Queue != "narrow" {

@@ -98,7 +98,7 @@ func TestActivity_ThrottledTenantCountsInTheQueuesLatency(t *testing.T) {
 	})
 	w.Apply(fsmtest.Complete(w.Apply(fsmtest.Submit("first", g, `{"tenant":"acme"}`)).Grants[0], "1"))
 	w.Apply(fsmtest.Submit("second", g, `{"tenant":"acme"}`), fsmtest.Submit("other", g, `{"tenant":"zeta"}`))
-	w.check(t, x, "second", "", "THROTTLED: queue default in partition acme is at its rate limit of 1 attempts per 60000 ms")
+	w.check(t, x, "second", "", "THROTTLED: queue default in partition acme is at its rate limit of 1 attempts per 1m0s")
 	w.check(t, x, "other", "", "STARTED: running on w")
 	if l := w.M.Lines()[0]; l.OldestMS == 0 || l.ThrottledMS != l.OldestMS {
 		t.Errorf("the queue's latency: %+v", l)

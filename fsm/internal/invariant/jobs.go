@@ -121,7 +121,7 @@ func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk
 		c.checkQueueTimeout(sp, ref, tk)
 	case record.TaskRetry:
 		c.Timers[string(record.KeyTimer(tk.Due, record.DutyTask, ref))] = true
-		if limit := job.MaxAttempts(c.M.Disk, ref, sp.Step); tk.Attempts >= limit {
+		if limit := max(job.MaxAttempts(c.M.Disk, ref, sp.Step), uint32(tk.RaisedLimit)); tk.Attempts >= limit {
 			c.Bad("task %s is in RETRY with %d of %d attempts (law 6)", ref, tk.Attempts, limit)
 		}
 	case record.TaskWaiting:

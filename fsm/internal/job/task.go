@@ -12,7 +12,9 @@ import (
 //
 // A field comment that starts with states says in which states the field is meaningful.
 type Task struct {
-	State        record.TaskState
+	State record.TaskState
+	// RaisedLimit is the limit on attempts that its latest failure has asked for, or 0.
+	RaisedLimit  uint16
 	Dirty        bool
 	Trial        TrialGroup   // RETRY, PENDING: the company in its trial; 0 before meta.VersionGroupTrials
 	Attempts     uint32       // attempts that count toward the retry limit: successes and failures
@@ -94,7 +96,7 @@ func TaskStateOf(b []byte) record.TaskState {
 
 func (t *Task) encode(e *record.Encoder) {
 	e.Byte(byte(t.State))
-	e.Uint(uint64(t.Attempts))
+	e.Uint(uint64(t.Attempts) | uint64(t.RaisedLimit)<<32)
 	e.Uint(uint64(t.Crashes) | uint64(t.Trial)<<16 | uint64(t.Suspicion)<<32) // crashes are at most dag.MaxAttempts
 	e.Uint(t.Session)
 	e.Fence(t.Fence)
@@ -112,7 +114,8 @@ func (t *Task) encode(e *record.Encoder) {
 
 func (t *Task) decode(d *record.Decoder) {
 	t.State = record.TaskState(d.Byte())
-	t.Attempts = d.U32()
+	attempts := d.Uint()
+	t.Attempts, t.RaisedLimit = uint32(attempts), uint16(attempts>>32)
 	crashes := d.Uint()
 	t.Crashes, t.Trial, t.Suspicion = uint32(uint16(crashes)), TrialGroup(crashes>>16), Suspicion(crashes>>32)
 	t.Session = d.Uint()

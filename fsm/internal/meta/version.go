@@ -105,6 +105,8 @@ const (
 
 	VersionStableIDs = Version7 // a restore does not change the IDs of derived jobs, and a shorter journal is replayed
 	VersionAccounts  = Version7 // calls and replies are subject to quotas, and long journals are cut over several entries
+
+	VersionRaisedAttempts = Version7 // FailTask.max_attempts
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

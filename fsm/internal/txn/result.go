@@ -117,6 +117,8 @@ type Grant struct {
 	// before VersionSilence.
 	MayOverlap bool
 	AtMostOnce bool // see dag.Options.AtMostOnce
+
+	MaxAttempts uint32 // of the retry policy
 	// Journal is set for a durable function that has one.
 	Journal *job.Excerpt
 	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput

@@ -29,6 +29,9 @@ func (t *Tx) Resize(j *job.Job, delta int64) {
 	t.M.Names.AddUsage(t.Home(j), j.State, 0, delta)
 }
 
+// ChargeReplies changes the size of a queue's stored replies.
+func (t *Tx) ChargeReplies(q *dispatch.Queue, delta int64) { t.M.Names.AddReplyBytes(q, delta) }
+
 // CountKinds updates dispatch.Kind.LiveSteps for each task name that a job uses. delta is 1 for a
 // job that starts or is retried, and -1 for one that ends.
 func (t *Tx) CountKinds(j *job.Job, delta int64) {

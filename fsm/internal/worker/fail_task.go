@@ -75,6 +75,9 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
 	a.policy = policy
+	if t.Since(meta.VersionRaisedAttempts) && !j.AtMostOnce(ref) {
+		a.raisedLimit = uint16(min(c.MaxAttempts, dag.MaxAttempts))
+	}
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -113,6 +116,7 @@ type failedAttempt struct {
 	discard      bool       // discard the task
 	retryAfterMS int64      // delay of the next attempt in ms; 0 means the retry policy's
 	policy       *dag.Retry // nil means the task's
+	raisedLimit  uint16     // allows more attempts than the policy
 	catch        func(*fsmpb.Error) bool
 }
 
@@ -147,7 +151,8 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	if step := j.Plan.Steps[ref.Step].Step; step.Function() && t.Since(meta.VersionHolds) {
 		limit = job.MaxAttempts(t, ref, step) // also for a failure that does not name its step
 	}
-	if permanent || late || tk.Attempts >= limit {
+	tk.RaisedLimit = a.raisedLimit
+	if permanent || late || tk.Attempts >= max(limit, uint32(a.raisedLimit)) {
 		if a.catch == nil || !a.catch(a.err) {
 			markDead(t, j, ref, tk, a.err)
 		}

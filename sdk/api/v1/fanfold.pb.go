@@ -1571,6 +1571,118 @@ func (x *ListJobsRequest) GetWithInput() bool {
 	return false
 }
 
+type FindJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Workflow      string                 `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"` // the name of the job's workflow or task
+	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	SharedScope   string                 `protobuf:"bytes,4,opt,name=shared_scope,json=sharedScope,proto3" json:"shared_scope,omitempty"` // of the unique key, if it has one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindJobRequest) Reset() {
+	*x = FindJobRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindJobRequest) ProtoMessage() {}
+
+func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindJobRequest.ProtoReflect.Descriptor instead.
+func (*FindJobRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FindJobRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *FindJobRequest) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
+}
+
+func (x *FindJobRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *FindJobRequest) GetSharedScope() string {
+	if x != nil {
+		return x.SharedScope
+	}
+	return ""
+}
+
+type FindJobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindJobResponse) Reset() {
+	*x = FindJobResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindJobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindJobResponse) ProtoMessage() {}
+
+func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindJobResponse.ProtoReflect.Descriptor instead.
+func (*FindJobResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *FindJobResponse) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
 type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*JobStatus           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
@@ -1583,7 +1695,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1707,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1720,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -1654,7 +1766,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1778,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1791,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListTasksRequest) GetId() string {
@@ -1742,7 +1854,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1866,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1879,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListTasksResponse) GetTasks() []*TaskStatus {
@@ -1812,7 +1924,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1936,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1949,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TaskStatus) GetStep() string {
@@ -1937,7 +2049,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2061,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2074,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -2003,7 +2115,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2127,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2140,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchJobResponse) GetJob() *JobStatus {
@@ -2056,7 +2168,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2180,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2193,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelJobRequest) GetId() string {
@@ -2115,7 +2227,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2239,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2252,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelJobResponse) GetState() string {
@@ -2170,7 +2282,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2294,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2307,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2231,7 +2343,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2355,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2368,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryJobResponse) GetState() string {
@@ -2299,7 +2411,7 @@ type StartJobRequest struct {
 
 func (x *StartJobRequest) Reset() {
 	*x = StartJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2423,7 @@ func (x *StartJobRequest) String() string {
 func (*StartJobRequest) ProtoMessage() {}
 
 func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2436,7 @@ func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobRequest.ProtoReflect.Descriptor instead.
 func (*StartJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartJobRequest) GetId() string {
@@ -2365,7 +2477,7 @@ type StartJobResponse struct {
 
 func (x *StartJobResponse) Reset() {
 	*x = StartJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2489,7 @@ func (x *StartJobResponse) String() string {
 func (*StartJobResponse) ProtoMessage() {}
 
 func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2502,7 @@ func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobResponse.ProtoReflect.Descriptor instead.
 func (*StartJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StartJobResponse) GetState() string {
@@ -2417,7 +2529,7 @@ type PurgeJobRequest struct {
 
 func (x *PurgeJobRequest) Reset() {
 	*x = PurgeJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2541,7 @@ func (x *PurgeJobRequest) String() string {
 func (*PurgeJobRequest) ProtoMessage() {}
 
 func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2554,7 @@ func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobRequest.ProtoReflect.Descriptor instead.
 func (*PurgeJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeJobRequest) GetId() string {
@@ -2468,7 +2580,7 @@ type PurgeJobResponse struct {
 
 func (x *PurgeJobResponse) Reset() {
 	*x = PurgeJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2592,7 @@ func (x *PurgeJobResponse) String() string {
 func (*PurgeJobResponse) ProtoMessage() {}
 
 func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2605,7 @@ func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobResponse.ProtoReflect.Descriptor instead.
 func (*PurgeJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PurgeJobResponse) GetIndex() uint64 {
@@ -2517,7 +2629,7 @@ type PutChunkRequest struct {
 
 func (x *PutChunkRequest) Reset() {
 	*x = PutChunkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2641,7 @@ func (x *PutChunkRequest) String() string {
 func (*PutChunkRequest) ProtoMessage() {}
 
 func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2654,7 @@ func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkRequest.ProtoReflect.Descriptor instead.
 func (*PutChunkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutChunkRequest) GetBlob() []byte {
@@ -2582,7 +2694,7 @@ type PutChunkResponse struct {
 
 func (x *PutChunkResponse) Reset() {
 	*x = PutChunkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2594,7 +2706,7 @@ func (x *PutChunkResponse) String() string {
 func (*PutChunkResponse) ProtoMessage() {}
 
 func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2607,7 +2719,7 @@ func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkResponse.ProtoReflect.Descriptor instead.
 func (*PutChunkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutChunkResponse) GetIndex() uint64 {
@@ -2638,7 +2750,7 @@ type ReadValueRequest struct {
 
 func (x *ReadValueRequest) Reset() {
 	*x = ReadValueRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2650,7 +2762,7 @@ func (x *ReadValueRequest) String() string {
 func (*ReadValueRequest) ProtoMessage() {}
 
 func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2663,7 +2775,7 @@ func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueRequest.ProtoReflect.Descriptor instead.
 func (*ReadValueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadValueRequest) GetId() string {
@@ -2806,7 +2918,7 @@ type ReadValueResponse struct {
 
 func (x *ReadValueResponse) Reset() {
 	*x = ReadValueResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +2930,7 @@ func (x *ReadValueResponse) String() string {
 func (*ReadValueResponse) ProtoMessage() {}
 
 func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +2943,7 @@ func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueResponse.ProtoReflect.Descriptor instead.
 func (*ReadValueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadValueResponse) GetData() []byte {
@@ -2852,7 +2964,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2864,7 +2976,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2877,7 +2989,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Task) GetJob() []byte {
@@ -2928,7 +3040,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3052,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3065,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WorkRequest) GetHello() *Hello {
@@ -3050,7 +3162,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3174,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3187,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -3129,7 +3241,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3253,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3266,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -3205,7 +3317,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3329,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3342,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3291,7 +3403,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3415,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3428,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3441,7 +3553,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3565,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3578,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3497,7 +3609,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3621,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3634,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3574,7 +3686,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3698,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3711,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -3722,14 +3834,16 @@ type Failure struct {
 	Step *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
 	// With snooze: the code of a function does not fit its journal at this entry, for the reason in
 	// error. From cluster version 7, the job is then held.
-	HeldAt        uint64 `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`
+	HeldAt uint64 `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`
+	// For this failure, a higher limit on attempts than the retry policy's. From cluster version 7.
+	MaxAttempts   uint32 `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3855,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3868,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -3834,6 +3948,13 @@ func (x *Failure) GetHeldAt() uint64 {
 	return 0
 }
 
+func (x *Failure) GetMaxAttempts() uint32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
 type WorkResponse struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Welcome        *Welcome               `protobuf:"bytes,1,opt,name=welcome,proto3" json:"welcome,omitempty"`
@@ -3848,7 +3969,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3981,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3994,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -3939,7 +4060,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4072,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4085,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -4087,13 +4208,14 @@ type Assignment struct {
 	// The inputs of the following items, if the worker accepts them. Each is a separate task whose
 	// shard and fence position are one greater than those of the previous item.
 	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
+	MaxAttempts   uint32   `protobuf:"varint,15,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // of the task's retry policy; 0 from nodes before 0.5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4105,7 +4227,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4118,7 +4240,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -4296,6 +4418,13 @@ func (x *Assignment) GetItems() [][]byte {
 	return nil
 }
 
+func (x *Assignment) GetMaxAttempts() uint32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
 type Ack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -4311,7 +4440,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4323,7 +4452,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4336,7 +4465,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4399,7 +4528,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4540,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4553,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4476,7 +4605,7 @@ type JournalWrite struct {
 
 func (x *JournalWrite) Reset() {
 	*x = JournalWrite{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4488,7 +4617,7 @@ func (x *JournalWrite) String() string {
 func (*JournalWrite) ProtoMessage() {}
 
 func (x *JournalWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4501,7 +4630,7 @@ func (x *JournalWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
 func (*JournalWrite) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JournalWrite) GetFence() *Fence {
@@ -4630,7 +4759,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4771,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4784,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JournalRecord) GetKind() string {
@@ -4780,7 +4909,7 @@ type JournalRef struct {
 
 func (x *JournalRef) Reset() {
 	*x = JournalRef{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4921,7 @@ func (x *JournalRef) String() string {
 func (*JournalRef) ProtoMessage() {}
 
 func (x *JournalRef) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4805,7 +4934,7 @@ func (x *JournalRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
 func (*JournalRef) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JournalRef) GetStep() string {
@@ -4833,7 +4962,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +4974,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +4987,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -4892,7 +5021,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4904,7 +5033,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4917,7 +5046,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -4960,7 +5089,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +5101,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5114,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -5110,7 +5239,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5122,7 +5251,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5135,7 +5264,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -5162,7 +5291,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5303,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5316,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -5217,7 +5346,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5229,7 +5358,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5242,7 +5371,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -5279,7 +5408,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5420,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5433,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -5375,7 +5504,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5387,7 +5516,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5400,7 +5529,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -5480,7 +5609,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5492,7 +5621,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5505,7 +5634,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -5780,7 +5909,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5792,7 +5921,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5805,7 +5934,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -5850,7 +5979,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5862,7 +5991,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5875,7 +6004,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -5925,7 +6054,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5937,7 +6066,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5950,7 +6079,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -5988,7 +6117,7 @@ type NodeSafeguards struct {
 
 func (x *NodeSafeguards) Reset() {
 	*x = NodeSafeguards{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6000,7 +6129,7 @@ func (x *NodeSafeguards) String() string {
 func (*NodeSafeguards) ProtoMessage() {}
 
 func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6013,7 +6142,7 @@ func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSafeguards.ProtoReflect.Descriptor instead.
 func (*NodeSafeguards) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeSafeguards) GetCertificateExpiresMs() int64 {
@@ -6064,7 +6193,7 @@ type StoredData struct {
 
 func (x *StoredData) Reset() {
 	*x = StoredData{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +6205,7 @@ func (x *StoredData) String() string {
 func (*StoredData) ProtoMessage() {}
 
 func (x *StoredData) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +6218,7 @@ func (x *StoredData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredData.ProtoReflect.Descriptor instead.
 func (*StoredData) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StoredData) GetNamespace() string {
@@ -6142,7 +6271,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6283,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6296,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Node) GetId() string {
@@ -6293,7 +6422,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6305,7 +6434,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6318,7 +6447,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -6585,7 +6714,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6597,7 +6726,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6610,7 +6739,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -6650,7 +6779,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6662,7 +6791,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6675,7 +6804,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -6694,7 +6823,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6706,7 +6835,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6848,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -6737,7 +6866,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6878,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +6891,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 type TransferLeadershipRequest struct {
@@ -6774,7 +6903,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +6915,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +6928,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -6817,7 +6946,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +6958,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +6971,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 type FinishUpgradeRequest struct {
@@ -6853,7 +6982,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6865,7 +6994,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6878,7 +7007,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -6891,7 +7020,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6903,7 +7032,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6916,7 +7045,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -6934,7 +7063,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6946,7 +7075,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6959,7 +7088,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
 }
 
 type HashStateResponse struct {
@@ -6972,7 +7101,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7113,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7126,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -7024,7 +7153,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7036,7 +7165,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7049,7 +7178,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -7078,7 +7207,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7090,7 +7219,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7103,7 +7232,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -7297,7 +7426,14 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x97\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\x0eFindJobRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12!\n" +
+	"\fshared_scope\x18\x04 \x01(\tR\vsharedScope\"#\n" +
+	"\x0fFindJobResponse\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\"\x97\x01\n" +
 	"\x10ListJobsResponse\x12)\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x15.fanfold.v1.JobStatusR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -7467,7 +7603,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tunstarted\x18\a \x01(\bR\tunstarted\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
-	"\aoutcome\"\xe2\x02\n" +
+	"\aoutcome\"\x85\x03\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -7479,7 +7615,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05crash\x18& \x01(\bR\x05crash\x12&\n" +
 	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\x12-\n" +
 	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\x12\x17\n" +
-	"\aheld_at\x185 \x01(\x04R\x06heldAt\"\x91\x02\n" +
+	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
+	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
@@ -7498,7 +7635,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
 	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
 	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\x12\x1c\n" +
-	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xc3\x06\n" +
+	"\tworkflows\x18\x18 \x01(\bR\tworkflows\"\xe6\x06\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -7529,7 +7666,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"atMostOnce\x124\n" +
 	"\ajournal\x188 \x01(\v2\x1a.fanfold.v1.JournalExcerptR\ajournal\x12&\n" +
 	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
-	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +
+	"\x05items\x18Z \x03(\fR\x05items\x12!\n" +
+	"\fmax_attempts\x18\x0f \x01(\rR\vmaxAttempts\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +
@@ -7805,13 +7943,14 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xd7?\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x9b@\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse(\x010\x01\x12L\n" +
 	"\tAwaitJobs\x12\x1c.fanfold.v1.AwaitJobsRequest\x1a\x1d.fanfold.v1.AwaitJobsResponse(\x010\x01\x12?\n" +
-	"\x06GetJob\x12\x19.fanfold.v1.GetJobRequest\x1a\x1a.fanfold.v1.GetJobResponse\x12E\n" +
+	"\x06GetJob\x12\x19.fanfold.v1.GetJobRequest\x1a\x1a.fanfold.v1.GetJobResponse\x12B\n" +
+	"\aFindJob\x12\x1a.fanfold.v1.FindJobRequest\x1a\x1b.fanfold.v1.FindJobResponse\x12E\n" +
 	"\bListJobs\x12\x1b.fanfold.v1.ListJobsRequest\x1a\x1c.fanfold.v1.ListJobsResponse\x12H\n" +
 	"\tCountJobs\x12\x1c.fanfold.v1.CountJobsRequest\x1a\x1d.fanfold.v1.CountJobsResponse\x12N\n" +
 	"\vListRetries\x12\x1e.fanfold.v1.ListRetriesRequest\x1a\x1f.fanfold.v1.ListRetriesResponse\x12K\n" +
@@ -7940,7 +8079,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -7958,561 +8097,565 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*UndoStatus)(nil),                 // 13: fanfold.v1.UndoStatus
 	(*StepStatus)(nil),                 // 14: fanfold.v1.StepStatus
 	(*ListJobsRequest)(nil),            // 15: fanfold.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),           // 16: fanfold.v1.ListJobsResponse
-	(*ListTasksRequest)(nil),           // 17: fanfold.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),          // 18: fanfold.v1.ListTasksResponse
-	(*TaskStatus)(nil),                 // 19: fanfold.v1.TaskStatus
-	(*WatchJobRequest)(nil),            // 20: fanfold.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),           // 21: fanfold.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),           // 22: fanfold.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 23: fanfold.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),            // 24: fanfold.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),           // 25: fanfold.v1.RetryJobResponse
-	(*StartJobRequest)(nil),            // 26: fanfold.v1.StartJobRequest
-	(*StartJobResponse)(nil),           // 27: fanfold.v1.StartJobResponse
-	(*PurgeJobRequest)(nil),            // 28: fanfold.v1.PurgeJobRequest
-	(*PurgeJobResponse)(nil),           // 29: fanfold.v1.PurgeJobResponse
-	(*PutChunkRequest)(nil),            // 30: fanfold.v1.PutChunkRequest
-	(*PutChunkResponse)(nil),           // 31: fanfold.v1.PutChunkResponse
-	(*ReadValueRequest)(nil),           // 32: fanfold.v1.ReadValueRequest
-	(*ReadValueResponse)(nil),          // 33: fanfold.v1.ReadValueResponse
-	(*Task)(nil),                       // 34: fanfold.v1.Task
-	(*WorkRequest)(nil),                // 35: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 36: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 37: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 38: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 39: fanfold.v1.Hello
-	(*QueueSlots)(nil),                 // 40: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 41: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 42: fanfold.v1.Report
-	(*Failure)(nil),                    // 43: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 44: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 45: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 46: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 47: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 48: fanfold.v1.Revoke
-	(*JournalWrite)(nil),               // 49: fanfold.v1.JournalWrite
-	(*JournalRecord)(nil),              // 50: fanfold.v1.JournalRecord
-	(*JournalRef)(nil),                 // 51: fanfold.v1.JournalRef
-	(*ListWorkersRequest)(nil),         // 52: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 53: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 54: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 55: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 56: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 57: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 58: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 59: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 60: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 61: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 62: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 63: fanfold.v1.ReleasedTask
-	(*NodeSafeguards)(nil),             // 64: fanfold.v1.NodeSafeguards
-	(*StoredData)(nil),                 // 65: fanfold.v1.StoredData
-	(*Node)(nil),                       // 66: fanfold.v1.Node
-	(*Counters)(nil),                   // 67: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 68: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 69: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 70: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 71: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 72: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 73: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 74: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 75: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 76: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 77: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 78: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 79: fanfold.v1.NodeHashResponse
-	nil,                                // 80: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 81: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 82: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 83: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 84: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 85: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 86: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 87: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 88: fanfold.v1.TaskError
-	(Consistency)(0),                   // 89: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 90: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 91: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 92: fanfold.v1.Activity
-	(*Progress)(nil),                   // 93: fanfold.v1.Progress
-	(*Fence)(nil),                      // 94: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 95: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 96: fanfold.v1.LogLine
-	(*Value)(nil),                      // 97: fanfold.v1.Value
-	(*JournalExcerpt)(nil),             // 98: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 99: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 100: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 101: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 102: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 103: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 104: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 105: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 106: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 107: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 108: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 109: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 110: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 111: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 112: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 113: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 114: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 115: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 116: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 117: fanfold.v1.GetWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 118: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 119: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 120: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 121: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 122: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 123: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 124: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 125: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 126: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 127: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 128: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 129: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 130: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 131: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 132: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 133: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 134: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 135: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 136: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 137: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 138: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 139: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 140: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 141: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 142: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 143: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 144: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 145: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 146: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 147: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 148: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 149: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 150: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 151: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 152: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 153: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 154: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 155: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 156: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 157: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 158: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 159: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 160: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 161: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 162: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 163: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 164: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 165: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 166: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 167: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 168: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 169: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 170: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 171: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 172: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 173: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 174: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 175: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 176: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 177: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 178: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 179: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 180: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 181: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 182: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 183: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 184: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 185: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 186: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 187: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 188: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 189: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 190: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 191: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 192: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 193: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 194: fanfold.v1.GetWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 195: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 196: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 197: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 198: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 199: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 200: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 201: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 202: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 203: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 204: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 205: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 206: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 207: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 208: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 209: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 210: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 211: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 212: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 213: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 214: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 215: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 216: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 217: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 218: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 219: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 220: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 221: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 222: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 223: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 224: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 225: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 226: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 227: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 228: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 229: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 230: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 231: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 232: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 233: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 234: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 235: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 236: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 237: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 238: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 239: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 240: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 241: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 242: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 243: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 244: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 245: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 246: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 247: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 248: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 249: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 250: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 251: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 252: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 253: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 254: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 255: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 256: fanfold.v1.PurgeRepliesResponse
+	(*FindJobRequest)(nil),             // 16: fanfold.v1.FindJobRequest
+	(*FindJobResponse)(nil),            // 17: fanfold.v1.FindJobResponse
+	(*ListJobsResponse)(nil),           // 18: fanfold.v1.ListJobsResponse
+	(*ListTasksRequest)(nil),           // 19: fanfold.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),          // 20: fanfold.v1.ListTasksResponse
+	(*TaskStatus)(nil),                 // 21: fanfold.v1.TaskStatus
+	(*WatchJobRequest)(nil),            // 22: fanfold.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),           // 23: fanfold.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),           // 24: fanfold.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 25: fanfold.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),            // 26: fanfold.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 27: fanfold.v1.RetryJobResponse
+	(*StartJobRequest)(nil),            // 28: fanfold.v1.StartJobRequest
+	(*StartJobResponse)(nil),           // 29: fanfold.v1.StartJobResponse
+	(*PurgeJobRequest)(nil),            // 30: fanfold.v1.PurgeJobRequest
+	(*PurgeJobResponse)(nil),           // 31: fanfold.v1.PurgeJobResponse
+	(*PutChunkRequest)(nil),            // 32: fanfold.v1.PutChunkRequest
+	(*PutChunkResponse)(nil),           // 33: fanfold.v1.PutChunkResponse
+	(*ReadValueRequest)(nil),           // 34: fanfold.v1.ReadValueRequest
+	(*ReadValueResponse)(nil),          // 35: fanfold.v1.ReadValueResponse
+	(*Task)(nil),                       // 36: fanfold.v1.Task
+	(*WorkRequest)(nil),                // 37: fanfold.v1.WorkRequest
+	(*PollWorkRequest)(nil),            // 38: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 39: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 40: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 41: fanfold.v1.Hello
+	(*QueueSlots)(nil),                 // 42: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 43: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 44: fanfold.v1.Report
+	(*Failure)(nil),                    // 45: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 46: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 47: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 48: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 49: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 50: fanfold.v1.Revoke
+	(*JournalWrite)(nil),               // 51: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 52: fanfold.v1.JournalRecord
+	(*JournalRef)(nil),                 // 53: fanfold.v1.JournalRef
+	(*ListWorkersRequest)(nil),         // 54: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 55: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 56: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 57: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 58: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 59: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 60: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 61: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 62: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 63: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 64: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 65: fanfold.v1.ReleasedTask
+	(*NodeSafeguards)(nil),             // 66: fanfold.v1.NodeSafeguards
+	(*StoredData)(nil),                 // 67: fanfold.v1.StoredData
+	(*Node)(nil),                       // 68: fanfold.v1.Node
+	(*Counters)(nil),                   // 69: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 70: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 71: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 72: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 73: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 74: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 75: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 76: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 77: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 78: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 79: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 80: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 81: fanfold.v1.NodeHashResponse
+	nil,                                // 82: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 83: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 84: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 85: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 86: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 87: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 88: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 89: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 90: fanfold.v1.TaskError
+	(Consistency)(0),                   // 91: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 92: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 93: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 94: fanfold.v1.Activity
+	(*Progress)(nil),                   // 95: fanfold.v1.Progress
+	(*Fence)(nil),                      // 96: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 97: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 98: fanfold.v1.LogLine
+	(*Value)(nil),                      // 99: fanfold.v1.Value
+	(*JournalExcerpt)(nil),             // 100: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 101: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 102: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 103: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 104: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 105: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 106: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 107: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 108: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 109: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 110: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 111: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 112: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 113: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 114: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 115: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 116: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 117: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 118: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 119: fanfold.v1.GetWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 120: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 121: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 122: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 123: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 124: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 125: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 126: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 127: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 128: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 129: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 130: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 131: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 132: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 133: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 134: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 135: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 136: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 137: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 138: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 139: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 140: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 141: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 142: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 143: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 144: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 145: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 146: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 147: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 148: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 149: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 150: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 151: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 152: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 153: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 154: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 155: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 156: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 157: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 158: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 159: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 160: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 161: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 162: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 163: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 164: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 165: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 166: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 167: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 168: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 169: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 170: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 171: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 172: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 173: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 174: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 175: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 176: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 177: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 178: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 179: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 180: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 181: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 182: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 183: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 184: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 185: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 186: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 187: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 188: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 189: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 190: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 191: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 192: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 193: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 194: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 195: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 196: fanfold.v1.GetWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 197: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 198: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 199: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 200: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 201: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 202: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 203: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 204: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 205: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 206: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 207: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 208: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 209: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 210: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 211: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 212: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 213: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 214: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 215: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 216: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 217: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 218: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 219: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 220: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 221: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 222: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 223: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 224: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 225: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 226: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 227: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 228: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 229: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 230: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 231: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 232: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 233: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 234: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 235: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 236: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 237: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 238: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 239: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 240: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 241: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 242: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 243: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 244: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 245: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 246: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 247: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 248: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 249: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 250: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 251: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 252: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 253: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 254: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 255: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 256: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 257: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 258: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	86,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	88,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	87,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	89,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	88,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	90,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	87,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	88,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	88,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	89,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	89,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	90,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	90,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	91,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	90,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	88,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	92,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	90,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	80,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	82,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	91,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	81,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	92,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	88,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	93,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	94,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	89,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	82,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	95,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	93,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	83,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	94,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	90,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	95,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	96,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	91,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	84,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	97,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	12,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	89,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	19,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	88,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	93,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	94,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	91,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	21,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	90,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	95,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	96,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	34,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	51,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	89,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	39,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	42,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	93,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	40,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	38,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	49,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	39,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	94,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	35,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	94,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	94,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	94,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	34,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	96,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	94,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	40,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	83,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	94,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	34,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	97,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	43,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	36,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	53,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	91,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	41,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	44,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	95,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	42,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	51,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	41,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	96,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	37,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	96,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	96,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	96,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	36,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	98,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	96,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	42,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	43,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	85,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	96,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	36,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	99,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	45,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	7,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	88,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	50,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	45,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	46,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	47,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	48,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	94,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	94,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	34,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	84,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	90,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	52,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	47,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	48,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	49,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	50,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	96,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	96,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	36,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	86,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
 	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	98,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	94,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	94,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	94,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	34,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	50,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	100, // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	96,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	96,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	96,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	36,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	52,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
 	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	97,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	99,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	97,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	88,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	100, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	99,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	89,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	54,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	40,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	40,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	41,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	85,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	40,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	101, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	89,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	102, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	66,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	67,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	58,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	59,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	62,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	63,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	61,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	64,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
-	65,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	99,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	101, // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	99,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	90,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	102, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	101, // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	91,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	56,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	42,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	43,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	87,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	42,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	103, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	91,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	104, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	68,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	69,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	60,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	61,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	64,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	65,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	63,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	66,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	67,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
 	0,   // 102: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
 	0,   // 103: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
 	3,   // 104: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
 	10,  // 105: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	15,  // 106: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	103, // 107: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	104, // 108: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	105, // 109: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	106, // 110: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	17,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	20,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	22,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	24,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	107, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	26,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	108, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	109, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	110, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	111, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	112, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	113, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	114, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	115, // 124: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	116, // 125: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	117, // 126: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	118, // 127: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	119, // 128: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	120, // 129: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 130: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	121, // 131: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	28,  // 132: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	30,  // 133: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	32,  // 134: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	35,  // 135: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	36,  // 136: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	37,  // 137: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 138: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	52,  // 139: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	55,  // 140: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	57,  // 141: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	68,  // 142: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	70,  // 143: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	72,  // 144: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	74,  // 145: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	76,  // 146: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	78,  // 147: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	122, // 148: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	123, // 149: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	124, // 150: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	125, // 151: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	126, // 152: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	127, // 153: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	128, // 154: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	129, // 155: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	130, // 156: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	131, // 157: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	132, // 158: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	133, // 159: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	134, // 160: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	135, // 161: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	136, // 162: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	137, // 163: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	138, // 164: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	139, // 165: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	140, // 166: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	141, // 167: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	142, // 168: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	143, // 169: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	144, // 170: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	145, // 171: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	146, // 172: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	147, // 173: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	148, // 174: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	149, // 175: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	150, // 176: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	151, // 177: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	152, // 178: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	153, // 179: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	154, // 180: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	155, // 181: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	156, // 182: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	157, // 183: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	158, // 184: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	159, // 185: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	160, // 186: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	161, // 187: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	162, // 188: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	163, // 189: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	164, // 190: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	165, // 191: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	166, // 192: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	167, // 193: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	168, // 194: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	169, // 195: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	170, // 196: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	171, // 197: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	172, // 198: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	173, // 199: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	174, // 200: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	175, // 201: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	176, // 202: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	177, // 203: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	178, // 204: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	179, // 205: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 206: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 207: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 208: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 209: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 210: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	180, // 211: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	181, // 212: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	182, // 213: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	183, // 214: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	18,  // 215: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	21,  // 216: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	23,  // 217: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	25,  // 218: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	184, // 219: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	27,  // 220: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	185, // 221: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	186, // 222: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	187, // 223: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	188, // 224: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	189, // 225: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	190, // 226: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	191, // 227: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	192, // 228: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	193, // 229: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	194, // 230: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	195, // 231: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	196, // 232: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	197, // 233: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 234: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	198, // 235: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	29,  // 236: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	31,  // 237: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	33,  // 238: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	44,  // 239: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	44,  // 240: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	44,  // 241: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 242: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	53,  // 243: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	56,  // 244: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	60,  // 245: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	69,  // 246: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	71,  // 247: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	73,  // 248: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	75,  // 249: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	77,  // 250: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	79,  // 251: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	199, // 252: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	200, // 253: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	201, // 254: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	202, // 255: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	203, // 256: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	204, // 257: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	205, // 258: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	206, // 259: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	207, // 260: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	208, // 261: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	209, // 262: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	210, // 263: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	211, // 264: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	212, // 265: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	213, // 266: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	214, // 267: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	215, // 268: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	216, // 269: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	217, // 270: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	218, // 271: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	219, // 272: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	220, // 273: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	221, // 274: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	222, // 275: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	223, // 276: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	224, // 277: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	225, // 278: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	226, // 279: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	227, // 280: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	228, // 281: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	229, // 282: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	230, // 283: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	231, // 284: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	232, // 285: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	233, // 286: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	234, // 287: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	235, // 288: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	236, // 289: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	237, // 290: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	238, // 291: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	239, // 292: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	240, // 293: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	241, // 294: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	242, // 295: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	243, // 296: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	244, // 297: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	245, // 298: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	246, // 299: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	247, // 300: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	248, // 301: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	249, // 302: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	250, // 303: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	251, // 304: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	252, // 305: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	253, // 306: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	254, // 307: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	255, // 308: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	256, // 309: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	206, // [206:310] is the sub-list for method output_type
-	102, // [102:206] is the sub-list for method input_type
+	16,  // 106: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	15,  // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	105, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	106, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	107, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	108, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	109, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	110, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	111, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	112, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	113, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	114, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	115, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	116, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	117, // 125: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	118, // 126: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	119, // 127: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	120, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	121, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	122, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	123, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	54,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	57,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	59,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	70,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	72,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	74,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	76,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	78,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	80,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	124, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	125, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	126, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	127, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	128, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	129, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	130, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	131, // 156: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	132, // 157: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	133, // 158: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	134, // 159: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	135, // 160: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	136, // 161: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	137, // 162: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	138, // 163: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	139, // 164: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	140, // 165: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	141, // 166: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	142, // 167: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	143, // 168: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	144, // 169: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	145, // 170: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	146, // 171: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	147, // 172: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	148, // 173: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	149, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	150, // 175: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	151, // 176: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	152, // 177: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	153, // 178: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	154, // 179: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	155, // 180: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	156, // 181: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	157, // 182: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	158, // 183: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	159, // 184: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	160, // 185: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	161, // 186: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	162, // 187: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	163, // 188: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	164, // 189: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	165, // 190: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	166, // 191: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	167, // 192: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	168, // 193: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	169, // 194: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	170, // 195: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	171, // 196: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	172, // 197: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	173, // 198: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	174, // 199: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	175, // 200: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	176, // 201: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	177, // 202: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	178, // 203: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	179, // 204: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	180, // 205: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	181, // 206: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 207: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 208: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 209: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 210: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 211: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 212: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	182, // 213: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	183, // 214: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	184, // 215: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	185, // 216: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 217: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 218: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 219: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 220: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	186, // 221: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 222: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	187, // 223: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	188, // 224: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	189, // 225: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	190, // 226: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	191, // 227: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	192, // 228: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	193, // 229: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	194, // 230: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	195, // 231: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	196, // 232: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	197, // 233: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	198, // 234: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	199, // 235: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 236: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	200, // 237: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 238: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 239: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 240: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	46,  // 241: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	46,  // 242: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	46,  // 243: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 244: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	55,  // 245: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	58,  // 246: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	62,  // 247: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	71,  // 248: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	73,  // 249: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	75,  // 250: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	77,  // 251: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	79,  // 252: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	81,  // 253: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	201, // 254: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	202, // 255: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	203, // 256: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	204, // 257: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	205, // 258: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	206, // 259: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	207, // 260: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	208, // 261: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	209, // 262: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	210, // 263: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	211, // 264: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	212, // 265: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	213, // 266: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	214, // 267: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	215, // 268: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	216, // 269: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	217, // 270: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	218, // 271: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	219, // 272: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	220, // 273: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	221, // 274: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	222, // 275: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	223, // 276: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	224, // 277: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	225, // 278: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	226, // 279: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	227, // 280: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	228, // 281: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	229, // 282: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	230, // 283: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	231, // 284: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	232, // 285: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	233, // 286: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	234, // 287: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	235, // 288: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	236, // 289: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	237, // 290: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	238, // 291: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	239, // 292: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	240, // 293: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	241, // 294: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	242, // 295: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	243, // 296: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	244, // 297: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	245, // 298: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	246, // 299: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	247, // 300: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	248, // 301: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	249, // 302: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	250, // 303: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	251, // 304: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	252, // 305: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	253, // 306: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	254, // 307: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	255, // 308: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	256, // 309: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	257, // 310: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	258, // 311: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	207, // [207:312] is the sub-list for method output_type
+	102, // [102:207] is the sub-list for method input_type
 	102, // [102:102] is the sub-list for extension type_name
 	102, // [102:102] is the sub-list for extension extendee
 	0,   // [0:102] is the sub-list for field type_name
@@ -8539,7 +8682,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_webhooks_proto_init()
 	file_v1_workflows_proto_init()
 	file_v1_schedules_proto_init()
-	file_v1_fanfold_proto_msgTypes[32].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[34].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),
 		(*ReadValueRequest_Result)(nil),
 		(*ReadValueRequest_Step)(nil),
@@ -8547,7 +8690,7 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Graph)(nil),
 		(*ReadValueRequest_Journal)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[42].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[44].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
@@ -8558,7 +8701,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   86,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -41,6 +43,16 @@ type RunningStep struct {
 	identity
 	run, number uint64
 	started     time.Time
+	retry       []byte // see StepOptions
+}
+
+// MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.
+func (s *RunningStep) MaxAttempts() uint32 {
+	var o dag.Options
+	if s == nil || json.Unmarshal(s.retry, &o) != nil {
+		return 0
+	}
+	return o.WithDefaults().Retry.MaxAttempts
 }
 
 // Proto describes the step for a progress report.
@@ -118,7 +130,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 		x.halt(Outcome{Suspended: true})
 	}
 	x.PublishViews()
-	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now()}
+	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
 	if x.halted.Load() { // on a goroutine of the step, whose work is thus missing from the result
 		runtime.Goexit()

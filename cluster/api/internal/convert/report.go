@@ -77,6 +77,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			Stuck:         f.GetStuck(),
 			Crash:         f.GetCrash(),
 			Step:          failedStep(f.GetStep()),
+			MaxAttempts:   f.GetMaxAttempts(),
 			HeldAt:        f.GetHeldAt(),
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),

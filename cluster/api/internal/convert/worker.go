@@ -158,7 +158,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.Workflow = g.Workflow
 	m.Queue = g.Queue
 	m.Schedule, m.TickMs = g.Schedule, g.TickMS
-	m.Attempt = g.Attempt
+	m.Attempt, m.MaxAttempts = g.Attempt, g.MaxAttempts
 	m.Crashes = g.Crashes
 	m.TimeoutMs, m.HardTimeoutMs = g.TimeoutMS, g.HardTimeoutMS
 	m.HeartbeatMs = g.HeartbeatMS

@@ -17,11 +17,12 @@ import (
 
 func namespaceStorageCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:     "storage NAME",
-		Short:   "Measure all that a namespace stores, by kind",
-		Long:    "Reads most of the state, and adds up a namespace's uncompressed bytes, including those that no quota counts.",
-		Example: cli.Examples("fanfold namespace storage eu"),
-		Args:    cli.Args(cobra.ExactArgs(1)),
+		Use:         "storage NAME",
+		Short:       "Measure all that a namespace stores, by kind",
+		Long:        "Reads most of the state, and adds up a namespace's uncompressed bytes, including those that no quota counts.",
+		Example:     cli.Examples("fanfold namespace storage eu"),
+		Annotations: cli.NoDashboardControl("it reads most of the state, and pages refresh themselves"),
+		Args:        cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -45,11 +46,12 @@ func namespaceStorageCmd(a *cli.App) *cobra.Command {
 func namespacePurgeRepliesCmd(a *cli.App) *cobra.Command {
 	var age time.Duration
 	cmd := &cobra.Command{
-		Use:     "purge-replies NAME",
-		Short:   "Delete the stored replies to a namespace's requests",
-		Long:    "Deletes replies before their 24 hours are over. A repeated request is still not applied again, but gets NO_REPLY.",
-		Example: cli.Examples("fanfold namespace purge-replies eu --older-than 1h"),
-		Args:    cli.Args(cobra.ExactArgs(1)),
+		Use:         "purge-replies NAME",
+		Short:       "Delete the stored replies to a namespace's requests",
+		Long:        "Deletes replies before their 24 hours are over. A repeated request is still not applied again, but gets NO_REPLY.",
+		Example:     cli.Examples("fanfold namespace purge-replies eu --older-than 1h"),
+		Annotations: cli.NoDashboardControl("it is a long series of calls"),
+		Args:        cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

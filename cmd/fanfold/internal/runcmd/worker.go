@@ -172,13 +172,7 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command belong to the command
-	flags.Func("task", "`name` of the task to run", func(name string) error {
-		if task != "" && task != name {
-			fmt.Fprintf(a.Err, "warning: a worker runs one --task, the last: start another worker for %s\n", task)
-		}
-		task = name
-		return nil
-	})
+	flags.Var(lastTask{&task, a}, "task", "name of the task to run")
 	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
@@ -201,4 +195,22 @@ func workerError(err error) error {
 		return exit.With(exit.Denied, "", err)
 	}
 	return err
+}
+
+// lastTask is the flag --task, which warns if it is repeated.
+type lastTask struct {
+	name *string
+	app  *cli.App
+}
+
+func (t lastTask) String() string { return *t.name }
+
+func (lastTask) Type() string { return "string" }
+
+func (t lastTask) Set(name string) error {
+	if *t.name != "" && *t.name != name {
+		fmt.Fprintf(t.app.Err, "warning: a worker runs one --task, the last: start another worker for %s\n", *t.name)
+	}
+	*t.name = name
+	return nil
 }

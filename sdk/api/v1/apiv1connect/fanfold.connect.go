@@ -47,6 +47,8 @@ const (
 	FanfoldAwaitJobsProcedure = "/fanfold.v1.Fanfold/AwaitJobs"
 	// FanfoldGetJobProcedure is the fully-qualified name of the Fanfold's GetJob RPC.
 	FanfoldGetJobProcedure = "/fanfold.v1.Fanfold/GetJob"
+	// FanfoldFindJobProcedure is the fully-qualified name of the Fanfold's FindJob RPC.
+	FanfoldFindJobProcedure = "/fanfold.v1.Fanfold/FindJob"
 	// FanfoldListJobsProcedure is the fully-qualified name of the Fanfold's ListJobs RPC.
 	FanfoldListJobsProcedure = "/fanfold.v1.Fanfold/ListJobs"
 	// FanfoldCountJobsProcedure is the fully-qualified name of the Fanfold's CountJobs RPC.
@@ -264,6 +266,8 @@ type FanfoldClient interface {
 	AwaitJobs(context.Context) *connect.BidiStreamForClient[v1.AwaitJobsRequest, v1.AwaitJobsResponse]
 	// GetJob returns a job's status. With wait_ms it blocks until the job finishes or the time is up.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	// FindJob looks a job up by its unique key, or else by its idempotency key.
+	FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error)
 	// ListJobs lists jobs, newest first, a page at a time.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
 	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
@@ -499,6 +503,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldGetJobProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("GetJob")),
+			connect.WithClientOptions(opts...),
+		),
+		findJob: connect.NewClient[v1.FindJobRequest, v1.FindJobResponse](
+			httpClient,
+			baseURL+FanfoldFindJobProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("FindJob")),
 			connect.WithClientOptions(opts...),
 		),
 		listJobs: connect.NewClient[v1.ListJobsRequest, v1.ListJobsResponse](
@@ -1110,6 +1120,7 @@ type fanfoldClient struct {
 	submitStream       *connect.Client[v1.SubmitJobsRequest, v1.SubmitJobsResponse]
 	awaitJobs          *connect.Client[v1.AwaitJobsRequest, v1.AwaitJobsResponse]
 	getJob             *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
+	findJob            *connect.Client[v1.FindJobRequest, v1.FindJobResponse]
 	listJobs           *connect.Client[v1.ListJobsRequest, v1.ListJobsResponse]
 	countJobs          *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
 	listRetries        *connect.Client[v1.ListRetriesRequest, v1.ListRetriesResponse]
@@ -1230,6 +1241,11 @@ func (c *fanfoldClient) AwaitJobs(ctx context.Context) *connect.BidiStreamForCli
 // GetJob calls fanfold.v1.Fanfold.GetJob.
 func (c *fanfoldClient) GetJob(ctx context.Context, req *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error) {
 	return c.getJob.CallUnary(ctx, req)
+}
+
+// FindJob calls fanfold.v1.Fanfold.FindJob.
+func (c *fanfoldClient) FindJob(ctx context.Context, req *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error) {
+	return c.findJob.CallUnary(ctx, req)
 }
 
 // ListJobs calls fanfold.v1.Fanfold.ListJobs.
@@ -1744,6 +1760,8 @@ type FanfoldHandler interface {
 	AwaitJobs(context.Context, *connect.BidiStream[v1.AwaitJobsRequest, v1.AwaitJobsResponse]) error
 	// GetJob returns a job's status. With wait_ms it blocks until the job finishes or the time is up.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	// FindJob looks a job up by its unique key, or else by its idempotency key.
+	FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error)
 	// ListJobs lists jobs, newest first, a page at a time.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
 	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
@@ -1975,6 +1993,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldGetJobProcedure,
 		svc.GetJob,
 		connect.WithSchema(fanfoldMethods.ByName("GetJob")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldFindJobHandler := connect.NewUnaryHandler(
+		FanfoldFindJobProcedure,
+		svc.FindJob,
+		connect.WithSchema(fanfoldMethods.ByName("FindJob")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldListJobsHandler := connect.NewUnaryHandler(
@@ -2587,6 +2611,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldAwaitJobsHandler.ServeHTTP(w, r)
 		case FanfoldGetJobProcedure:
 			fanfoldGetJobHandler.ServeHTTP(w, r)
+		case FanfoldFindJobProcedure:
+			fanfoldFindJobHandler.ServeHTTP(w, r)
 		case FanfoldListJobsProcedure:
 			fanfoldListJobsHandler.ServeHTTP(w, r)
 		case FanfoldCountJobsProcedure:
@@ -2810,6 +2836,10 @@ func (UnimplementedFanfoldHandler) AwaitJobs(context.Context, *connect.BidiStrea
 
 func (UnimplementedFanfoldHandler) GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetJob is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.FindJob is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error) {
