@@ -1,11 +1,14 @@
 import { type Duration, millis } from "./duration";
+import { invalid } from "./errors";
 import { buildGraph, type Ref, type Resolved } from "./graph";
 import { Job } from "./job";
+import { countJobs, type JobCounts, type JobFilter, type JobState, listJobs, listSchedules, type ScheduleStatus } from "./listing";
 import { checkName, checkText, only, optional, type TaskOptions } from "./options";
 import { Queue } from "./queue";
 import { type Handler, Task, Workflow } from "./task";
 import type { Received } from "./values";
 import { Api } from "./wire/api";
+import { inNamespace } from "./wire/namespace";
 import { closedError } from "./wire/nodes";
 import { type Target, targetOf } from "./wire/target";
 import { type AnyTask, drainOf, Worker, type WorkerOptions } from "./worker/worker";
@@ -44,6 +47,8 @@ export class Fanfold {
 
   /** Declares a task. A program that only adds jobs can leave out the handler. */
   task<In = void, Out = unknown>(name: string, handler: Handler<In, Out> & CheckInput<In>): Task<In, Out>;
+  /** With `ignoreResult`, the result is null whatever the handler returns. */
+  task<In = void>(name: string, options: TaskOptions & { ignoreResult: true }, handler: Handler<In, unknown> & CheckInput<In>): Task<In, void>;
   task<In = void, Out = unknown>(name: string, options: TaskOptions, handler: Handler<In, Out> & CheckInput<In>): Task<In, Out>;
   task<In = unknown, Out = unknown>(name: string, options?: TaskOptions): Task<In, Out>;
   task<In, Out>(name: string, second: TaskOptions | Handler<In, Out> = {}, handler?: Handler<In, Out>): Task<In, Out> {
@@ -83,6 +88,28 @@ export class Fanfold {
   /** Returns the job with this ID. If there is none, its methods fail with NOT_FOUND. */
   job<Out = unknown>(id: string): Job<Out> {
     return new Job(this.#api, checkText(id, "the job ID"), true);
+  }
+
+  /** Lists jobs, newest first. It fetches further pages as the loop needs them. */
+  jobs(filter: JobFilter & { state?: JobState } = {}): AsyncIterable<Job> {
+    return listJobs(this.#api, filter);
+  }
+
+  counts(filter: JobFilter = {}): Promise<JobCounts> {
+    return countJobs(this.#api, filter);
+  }
+
+  schedules(): Promise<ScheduleStatus[]> {
+    return listSchedules(this.#api);
+  }
+
+  /**
+   * Calls any unary method of the API with its request in JSON, by default in the client's namespace.
+   * A call whose response is lost is repeated.
+   */
+  async call<Response = unknown>(method: string, request: object = {}): Promise<Response> {
+    if (!/^[A-Z][A-Za-z]+$/.test(method)) throw invalid("call takes the name of a method of the API, such as ListDead");
+    return this.#api.call<Response>(method, inNamespace(method, request, this.#api.namespace));
   }
 
   queue(name: string): Queue {

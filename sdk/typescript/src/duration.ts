@@ -18,6 +18,11 @@ export function millis(duration: Duration, what: string): number {
   return Math.ceil(ms);
 }
 
+/** @internal Like millis, for a wait. One until a time in the past is none. */
+export function waitMillis(duration: Duration, what: string): number {
+  return typeof duration === "number" && duration < 0 ? 0 : millis(duration, what);
+}
+
 /** @internal Monotonic milliseconds. Unlike `performance.now`, all threads share their origin. */
 export function now(): number {
   return process.uptime() * 1000;

@@ -1,4 +1,4 @@
-import { type Duration, millis } from "./duration";
+import { type Duration, waitMillis } from "./duration";
 
 /** The base of the SDK's errors. `code` is stable; see docs/errors.md. */
 export class FanfoldError extends Error {
@@ -90,7 +90,7 @@ export class RetryAfter extends Error {
 
   constructor(delay: Duration, message?: string, options?: ErrorOptions) {
     super(message, options);
-    this.delay = millis(delay, "delay");
+    this.delay = waitMillis(delay, "delay");
   }
 }
 

@@ -1,4 +1,4 @@
-import { after, type Duration, millis } from "./duration";
+import { after, type Duration, millis, waitMillis } from "./duration";
 import { FanfoldError, JobCanceled, JobFailed } from "./errors";
 import { checkText, only, optional } from "./options";
 import { parse } from "./values";
@@ -113,7 +113,7 @@ export class Job<Out = unknown> {
     }
     while (large) {
       try {
-        return parse(await download(this.#api.nodes, this.id, undefined, this.#api.deadline())) as Out;
+        return parse(await download(this.#api.nodes, this.id, { result: true }, this.#api.deadline())) as Out;
       } catch (thrown) {
         if (!isTransient(asFanfoldError(thrown).code) || !waiting()) throw thrown;
       }
@@ -124,6 +124,20 @@ export class Job<Out = unknown> {
   /** Cancels the job, unless it has finished, and signals its running handlers. */
   async cancel(reason = ""): Promise<void> {
     await this.#api.change("CancelJob", { id: this.id, namespace: this.#api.namespace, reason: checkText(reason, "reason") });
+  }
+
+  /** Runs a failed or canceled job again, from where it stopped. */
+  async retry(): Promise<void> {
+    await this.#api.change("RetryJob", { id: this.id, namespace: this.#api.namespace });
+  }
+
+  /** Starts a delayed job now, or after another delay. */
+  async promote(delay: Duration = 0): Promise<void> {
+    await this.#api.change("StartJob", { id: this.id, namespace: this.#api.namespace, startInMs: waitMillis(delay, "delay") });
+  }
+
+  async input(): Promise<unknown> {
+    return parse(await download(this.#api.nodes, this.id, { input: true }, this.#api.deadline()));
   }
 
   async status(): Promise<JobStatus> {

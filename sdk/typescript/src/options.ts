@@ -1,7 +1,7 @@
 // The options of tasks and jobs, and their translation into the API's terms.
 import { randomFillSync } from "node:crypto";
 import { inspect } from "node:util";
-import { type Duration, millis } from "./duration";
+import { type Duration, millis, waitMillis } from "./duration";
 import { invalid } from "./errors";
 import type * as api from "./wire/messages";
 
@@ -122,7 +122,8 @@ export function checkInteger(n: number, low: number, high: number, what: string)
   throw invalid(`${what} ${inspect(n)} is not an integer from ${low} to ${high}`);
 }
 
-function checkBoolean(value: boolean, what: string): boolean {
+/** @internal */
+export function checkBoolean(value: boolean, what: string): boolean {
   if (typeof value === "boolean") return value;
   throw invalid(`${what} ${inspect(value)} is not true or false`);
 }
@@ -173,7 +174,7 @@ function backoffOf(backoff: Duration | Backoff): object {
 
 /** @internal Returns the fields of a job that its options decide. */
 export function jobFields(given: AddOptions & TaskOptions): api.Job {
-  const delay = optional(given.delay, millis, "delay");
+  const delay = optional(given.delay, waitMillis, "delay");
   if (delay !== undefined && given.at !== undefined) throw invalid("a job can have either delay or at");
   return {
     id: optional(given.id, checkKey, "id"),

@@ -75,6 +75,11 @@ export class Queue {
     return this.#change("ResumeQueue", {});
   }
 
+  /** Cancels the jobs that are queued, but not the delayed ones. That continues in the background. */
+  clear(): Promise<void> {
+    return this.#change("PurgeQueue", {});
+  }
+
   #change(method: string, request: object): Promise<void> {
     return this.#api.change(method, { name: { namespace: this.#api.namespace, queue: this.name }, ...request });
   }

@@ -3,11 +3,11 @@ import { BulkError, FanfoldError, invalid } from "./errors";
 import { addStep, type Arg, buildGraph, type Ref } from "./graph";
 import { Job } from "./job";
 import {
-  addOptionNames, type AddOptions, checkInteger, checkName, checkText, jobFields, jobOptionNames, type JobOptions, newId, only,
+  addOptionNames, type AddOptions, checkBoolean, checkInteger, checkName, checkText, jobFields, jobOptionNames, type JobOptions, newId, only,
   optional, stepOptions, taskOptionNames, type TaskOptions, unixMillis,
 } from "./options";
 import { type Limit, removeLimits, setLimit } from "./queue";
-import { exceeds, maxInline, type Received, stringify } from "./values";
+import { exceeds, maxInline, parse, type Received, stringify } from "./values";
 import type { Api } from "./wire/api";
 import { upload } from "./wire/blobs";
 import { asFanfoldError } from "./wire/connect";
@@ -100,6 +100,21 @@ export abstract class Submittable<In, Out, More> {
     return all.map((job, i) => this.#job(job, outcomes[i] as Exclude<Outcome, FanfoldError>));
   }
 
+  /** Returns the unfinished job with this unique, throttle or debounce key, or else the job with this idempotency key. */
+  async find(key: string, options: { sharedScope?: string } = {}): Promise<Job<Out> | undefined> {
+    const request = { namespace: this.#api.namespace, workflow: this.name, key: checkText(key, "key"), ...only(options, ["sharedScope"], "find") };
+    await this.#api.requireVersion(7, "find");
+    const { job } = await this.#api.read<{ job?: string }>("FindJob", request);
+    return job ? new Job(this.#api, job, true) : undefined;
+  }
+
+  /** Cancels the job that `find` returns, and tells whether there was one. */
+  async cancel(key: string, options: { sharedScope?: string } = {}): Promise<boolean> {
+    const job = await this.find(key, options);
+    await job?.cancel();
+    return job !== undefined;
+  }
+
   /** Creates or updates the schedule `name`. It needs the role `operate`. */
   async schedule(name: string, input: In, options: ScheduleOptions & More): Promise<void> {
     const { cron, zone, every, overlap, start, end } = only(options, [...scheduleOptionNames, ...this.#moreNames], "schedule");
@@ -174,12 +189,27 @@ export class Task<In, Out> extends Submittable<In, Received<Out>, TaskOptions> {
   readonly options: TaskOptions;
 
   /** @internal */
-  constructor(api: Api, name: string, options: TaskOptions, readonly handler: Handler<In, Out> | undefined) {
+  constructor(api: Api, name: string, options: TaskOptions & { ignoreResult?: boolean }, readonly handler: Handler<In, Out> | undefined) {
     super(api, checkName(name, "task"), taskOptionNames);
     if (handler !== undefined && typeof handler !== "function") throw invalid(`the handler of ${name} is not a function`);
     this.#api = api;
-    this.options = { ...only(options, taskOptionNames, `task ${name}`) };
+    const { ignoreResult, ...ofStep } = only(options, [...taskOptionNames, "ignoreResult"], `task ${name}`);
+    this.options = ofStep;
+    if (optional(ignoreResult, checkBoolean, "ignoreResult") && handler) {
+      this.handler = async (input, context) => void (await handler(input, context)) as Out;
+    }
     this.#graph = this.#build({});
+  }
+
+  /** For unit tests: calls the handler once, without a cluster. Its input and result pass through JSON. */
+  async run(value: In, context: Partial<Context> = {}): Promise<Received<Out>> {
+    if (!this.handler) throw invalid(`task ${this.name} has no handler`);
+    const [input, job] = [parse(stringify(value, "the input")) as In, context.job ?? newId()];
+    const result = await this.handler(input, {
+      job, task: this.name, queue: this.options.queue ?? "default", input, attempt: 1, lastAttempt: false, key: `${job}/${this.name}/0`,
+      fence: 1n, headers: {}, signal: new AbortController().signal, progress() {}, log() {}, ...context,
+    });
+    return parse(stringify(result, "the result")) as Received<Out>;
   }
 
   /** @internal */

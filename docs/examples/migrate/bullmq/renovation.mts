@@ -20,7 +20,8 @@ const worker = ff.worker([paint], { concurrency: 50 });
 worker.on("failed", ({ job }, error, dead) => console.error(job, error, dead));
 process.once("SIGTERM", () => worker.close());
 
-const job = await paint.add({ place: "walls" }, { delay: 1000, priority: 1, retain: "1h" });
+await ff.queue("rooms").retain({ success: { age: "1h" } });
+const job = await paint.add({ place: "walls" }, { delay: 1000, priority: 1 });
 const cents = await job.result();
 
 assert.equal(cents, 500);

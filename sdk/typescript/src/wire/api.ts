@@ -44,6 +44,21 @@ export class Api {
     return JSON.parse(String(await this.#call(method, request, false))) as Response;
   }
 
+  /** Like read, for a call that may change something. */
+  async call<Response>(method: string, request: object): Promise<Response> {
+    return JSON.parse(String(await this.#call(method, request, true))) as Response;
+  }
+
+  /** Yields the pages of a list in the client's namespace. */
+  async *pages<Page>(method: string, request: object): AsyncGenerator<Page> {
+    let pageToken: string | undefined;
+    do {
+      const page = await this.read<Page & { nextPageToken?: string }>(method, { namespace: this.namespace, ...request, pageToken });
+      yield page as Page;
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+  }
+
   /** Rejects a feature that a node of an earlier release would silently ignore. */
   async requireVersion(version: number, feature: string): Promise<void> {
     this.#version ??= this.read<{ newestVersion?: number }>("ClusterStatus", { brief: true }).then((status) => status.newestVersion ?? 0);

@@ -18,9 +18,9 @@ export async function upload(nodes: Nodes, json: string, result: boolean, deadli
   return { blob: { id, size: whole.length, sha256: sums.digest() } };
 }
 
-/** Reads a job's result, or with `task` the input of a leased task. */
-export function download(nodes: Nodes, job: string, task: string | undefined, deadline: number): Promise<string> {
-  const request = envelope(ReadValueRequest.encode({ id: job, namespace: nodes.namespace, result: !task, task }));
+/** Reads a job's input or result, or the input of a leased task. */
+export function download(nodes: Nodes, job: string, what: { input: true } | { result: true } | { task: string }, deadline: number): Promise<string> {
+  const request = envelope(ReadValueRequest.encode({ id: job, namespace: nodes.namespace, ...what }));
   return nodes.retry(deadline, false, async (node, timeout) => {
     const chunks: Buffer[] = [];
     for await (const message of messagesOf([await nodes.post(node, "ReadValue", request, timeout)])) {

@@ -11,7 +11,7 @@ export const TaskError = message({
 export const Blob = message({ id: [1, bytes], size: [2, uint], sha256: [3, bytes] });
 export const Value = message({ inline: [1, text], blob: [2, Blob] });
 export const PutChunkRequest = message({ blob: [1, bytes], index: [2, uint], data: [3, bytes], result: [4, bool] });
-export const ReadValueRequest = message({ id: [1, text], namespace: [2, text], result: [4, bool], task: [6, opaque] });
+export const ReadValueRequest = message({ id: [1, text], namespace: [2, text], input: [3, bool], result: [4, bool], task: [6, opaque] });
 export const ReadValueResponse = message({ data: [1, bytes] });
 
 export const Unique = message({
@@ -27,7 +27,7 @@ export const Job = message({
   key: [7, text], options: [8, JobOptions], workflow: [21, text],
 });
 export const SubmitJobsRequest = message({ jobs: [1, list(Job)] });
-export const SubmitResult = message({ id: [1, text], existing: [2, bool], error: [3, ErrorInfo] });
+export const SubmitResult = message({ id: [1, text], existing: [2, bool], error: [3, ErrorInfo], notes: [4, list(text)] });
 export const SubmitJobsResponse = message({ results: [1, list(SubmitResult)] });
 
 export const Schedule = message({
@@ -78,7 +78,7 @@ export const Welcome = message({
 export const Assignment = message({
   fence: [1, opaque], task: [2, opaque], kind: [3, text], step: [4, text], job: [5, text], attempt: [7, uint],
   timeoutMs: [9, uint], input: [10, text], large: [11, bool], queue: [12, text], mayOverlap: [13, bool],
-  atMostOnce: [14, bool], hardTimeoutMs: [36, uint], headers: [51, list(MapEntry)], undone: [54, uint],
+  atMostOnce: [14, bool], maxAttempts: [15, uint], hardTimeoutMs: [36, uint], headers: [51, list(MapEntry)], undone: [54, uint],
 });
 export const Ack = message({ fence: [1, opaque], accepted: [2, bool], code: [3, text], message: [4, text], dead: [5, bool] });
 export const Revoke = message({ fence: [1, opaque], cause: [2, text], reason: [50, text] });

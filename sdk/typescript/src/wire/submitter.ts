@@ -1,5 +1,6 @@
 // Sends jobs in batches, without a timer: those that are added while a request is under way share
 // the next one. There is one request at a time, so jobs are created in the order of their calls.
+import { setImmediate as nextTurn } from "node:timers/promises"; // a test's fake timers replace the global
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
 import { asFanfoldError, errorOf, isTransient } from "./connect";
@@ -7,6 +8,7 @@ import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
 import { maxRequest, type Nodes, tryTimeout } from "./nodes";
 
 export const maxBatch = 1000;
+const maxNotes = 1000;
 
 export type Outcome = { id: string; existing: boolean } | FanfoldError;
 
@@ -24,6 +26,7 @@ export class Submitter {
   #sending: Promise<void> | undefined;
   /** How many jobs at the head of the queue are sent one by one. */
   #singles = 0;
+  readonly #noted = new Set<string>();
 
   constructor(readonly nodes: Nodes, readonly timeout: number) {}
 
@@ -42,7 +45,7 @@ export class Submitter {
 
   async #sendAll(): Promise<void> {
     for (let tries = 0; ; ) {
-      await new Promise(setImmediate); // callers whose results arrived together submit again together
+      await nextTurn(); // callers whose results arrived together submit again together
       if (this.#queue.length === 0) break;
       const node = this.nodes.pick();
       const error = await this.#send(node, this.#take(), tries);
@@ -55,6 +58,13 @@ export class Submitter {
       for (const pending of this.#queue.splice(0, late < 0 ? Infinity : late)) pending.settle(this.nodes.givenUp(error, pending.unknown));
     }
     this.#sending = undefined;
+  }
+
+  /** A note says why no worker can run a job yet. */
+  #log(note: string): void {
+    if (this.#noted.has(note) || this.#noted.size === maxNotes) return;
+    this.#noted.add(note);
+    console.warn(`fanfold: ${note}`);
   }
 
   #take(): Pending[] {
@@ -71,7 +81,9 @@ export class Submitter {
     try {
       const timeout = Math.min(tryTimeout(tries), Math.max(batch.at(-1)!.deadline - now(), tries === 0 ? this.timeout : 1));
       const response = await this.nodes.post(node, "SubmitJobs", Buffer.concat(batch.map((pending) => pending.data)), timeout);
-      outcomes = SubmitJobsResponse.decode(response).results.map((result) => (result.error ? errorOf(result.error) : result));
+      const { results } = SubmitJobsResponse.decode(response);
+      for (const { notes } of results) for (const note of notes) this.#log(note);
+      outcomes = results.map((result) => (result.error ? errorOf(result.error) : result));
       if (outcomes.length !== batch.length) throw new FanfoldError("HTTP", `${node} does not respond like a Fanfold node`);
     } catch (thrown) {
       const error = asFanfoldError(thrown);

@@ -19,6 +19,8 @@ export class Attempt implements Context {
   readonly task: string;
   readonly queue: string;
   readonly attempt: number;
+  readonly lastAttempt: boolean | undefined;
+  input: unknown;
   readonly #host: Host;
   readonly #ticket: Ticket;
   readonly #assignment: Assignment;
@@ -37,6 +39,13 @@ export class Attempt implements Context {
     this.#host = host;
     this.#ticket = ticket;
     this.#assignment = assignment;
+    this.lastAttempt = assignment.maxAttempts > 0 ? assignment.attempt >= assignment.maxAttempts : undefined;
+    for (const [name, getter] of getters) Object.defineProperty(this, name, getter);
+  }
+
+  /** A logged context shows neither the job's data nor the fencing token, which JSON cannot hold. */
+  toJSON(): object {
+    return { job: this.job, task: this.task, queue: this.queue, attempt: this.attempt };
   }
 
   // These are static, so that handlers do not find them on their context.
@@ -100,3 +109,8 @@ export class Attempt implements Context {
     this.#droppedLines = 0;
   };
 }
+
+/** Each context has these as its own properties, because a copy omits those of the prototype. */
+const getters = Object.entries(Object.getOwnPropertyDescriptors(Attempt.prototype))
+  .filter(([, descriptor]) => "get" in descriptor)
+  .map(([name, descriptor]): [string, PropertyDescriptor] => [name, { ...descriptor, enumerable: true }]);

@@ -1,4 +1,4 @@
-/** What a handler gets besides its input. Its members can be destructured. */
+/** What a handler gets besides its input. It can be destructured and copied. */
 export interface Context {
   /** The job's ID. */
   readonly job: string;
@@ -7,6 +7,10 @@ export interface Context {
   readonly queue: string;
   /** From 1. */
   readonly attempt: number;
+  /** The retry policy allows no further attempt. Nodes before 0.5 do not tell. */
+  readonly lastAttempt?: boolean;
+  /** The handler's input, for listeners of events. */
+  readonly input?: unknown;
   /** The idempotency key, which is the same in every attempt. Pass it to external systems. */
   readonly key: string;
   /** The fencing token, which increases with every attempt. */

@@ -16,6 +16,9 @@ const timeoutGrace = 10_000;
 const maxSlice = 5;
 
 interface Lane {
+  slots: number;
+  /** Handlers that have ignored their timeout, and still run. */
+  stuck: number;
   free: number;
   waiting: { ticket: Ticket; assignment: Assignment }[];
 }
@@ -38,7 +41,7 @@ export class Runner {
   #slice = 0;
 
   constructor(readonly host: RunnerHost, readonly handlers: Map<string, Handler<unknown, unknown>>, slots: Map<string, number>) {
-    for (const [queue, free] of slots) this.#lanes.set(queue, { free, waiting: [] });
+    for (const [queue, free] of slots) this.#lanes.set(queue, { slots: free, stuck: 0, free, waiting: [] });
   }
 
   add(tickets: Ticket[], assignments: Assignment[]): void {
@@ -52,6 +55,10 @@ export class Runner {
     Attempt.stop(running.attempt, new Stopped(kind, message));
     // The leader sends another task for the slot, which must not wait for a handler that may never return.
     if (revoked) this.#vacate(running);
+  }
+
+  get stuck(): boolean {
+    return [...this.#lanes.values()].some((lane) => lane.stuck >= lane.slots);
   }
 
   runs(ticket: Ticket): boolean {
@@ -101,7 +108,7 @@ export class Runner {
     lane.free--;
     this.#running.set(ticket, running);
     const { timeoutMs, hardTimeoutMs } = assignment;
-    const watch = timeoutMs > 0 ? this.#watch(ticket, attempt, timeoutMs) : undefined;
+    const watch = timeoutMs > 0 ? this.#watch(lane, ticket, attempt, timeoutMs) : undefined;
     // The leader revokes the attempt then, but it may be out of reach.
     const cancelHard = hardTimeoutMs > 0 ? after(hardTimeoutMs, () => Attempt.stop(attempt, timedOut(hardTimeoutMs)), false) : undefined;
     const started = now();
@@ -125,6 +132,7 @@ export class Runner {
     cancelHard?.();
     const stopped = Attempt.end(attempt);
     if (watch?.stuck) {
+      lane.stuck--;
       outcome = { failure: timeoutFailure((value = timedOut(timeoutMs))) };
     } else if (typeof outcome !== "string") {
       // The clock counts as well as the timer, which does not fire while the event loop is blocked.
@@ -140,20 +148,21 @@ export class Runner {
   }
 
   /** Never throws, so that a slot is not freed while its lane is starting handlers. */
-  #call(assignment: Assignment, context: Context): unknown {
+  #call(assignment: Assignment, context: Attempt): unknown {
     try {
-      const input = parse(assignment.input);
+      context.input = parse(assignment.input);
       assignment.input = "";
-      return this.handlers.get(assignment.kind)!(input, context);
+      return this.handlers.get(assignment.kind)!(context.input, context);
     } catch (thrown) {
       return Promise.reject(thrown as Error);
     }
   }
 
   /** Signals the timeout, and fails the attempt if the handler ignores that. It keeps its slot. */
-  #watch(ticket: Ticket, attempt: Attempt, timeout: number): { stuck: boolean; cancel(): void } {
+  #watch(lane: Lane, ticket: Ticket, attempt: Attempt, timeout: number): { stuck: boolean; cancel(): void } {
     const giveUp = (): void => {
       watch.stuck = true;
+      lane.stuck++;
       this.host.warn(`task ${attempt.task} of job ${attempt.job} ignores its timeout, and keeps its slot until it returns`);
       const reason = timedOut(timeout);
       const failure = timeoutFailure(reason);

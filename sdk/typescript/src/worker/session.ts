@@ -190,7 +190,7 @@ export class Session {
   async #download(lease: Lease, assignment: Assignment): Promise<void> {
     while (this.#byTicket.has(lease.ticket)) {
       try {
-        assignment.input = await download(this.nodes, assignment.job, assignment.task, now() + 30_000);
+        assignment.input = await download(this.nodes, assignment.job, { task: assignment.task }, now() + 30_000);
         lease.bytes = assignment.input.length;
         return this.post(["tasks", [lease.ticket], [assignment]]);
       } catch (thrown) {

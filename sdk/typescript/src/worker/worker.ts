@@ -1,6 +1,5 @@
 import { EventEmitter } from "node:events";
 import { hostname } from "node:os";
-import { join } from "node:path";
 import { Worker as Thread } from "node:worker_threads";
 import { type Duration, millis, now } from "../duration";
 import { FanfoldError, invalid } from "../errors";
@@ -11,6 +10,7 @@ import type { Target } from "../wire/target";
 import type { Context } from "./context";
 import { answerTimeout, type FromSession, maxSlots, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
 import { Runner } from "./runner";
+import { source } from "./thread-source";
 
 /** A task of any type. */
 export interface AnyTask {
@@ -80,8 +80,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
         kinds: [...byName].map(([name, task]) => ({ name, defaults: JSON.stringify(stepOptions(task.options)) })),
       },
     };
-    // The application's flags, such as a TypeScript loader, are of no use there.
-    const thread = (this.#thread = new Thread(join(__dirname, "thread.js"), { workerData: setup, execArgv: [] }));
+    // The application's flags are of no use there, and a module that they preload must not run twice.
+    const env = { ...process.env, NODE_OPTIONS: "" };
+    const thread = (this.#thread = new Thread(source, { eval: true, workerData: setup, execArgv: [], env }));
     const host = {
       shared,
       post: (message: ToSession) => {
@@ -96,9 +97,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#connected.catch(() => {}); // nobody has to call ready
     this.ended = new Promise((resolve) => (this.#onEnded = resolve));
     thread.on("message", (message: FromSession) => this.#receive(message));
-    thread.on("error", (cause: NodeJS.ErrnoException) => {
-      const hint = cause.code === "MODULE_NOT_FOUND" ? "; if you use a bundler, mark fanfold as external" : "";
-      this.#error = new FanfoldError("INTERNAL", `the worker's thread has failed: ${cause.message}${hint}`, { cause });
+    thread.on("error", (cause: Error) => {
+      this.#error = new FanfoldError("INTERNAL", `the worker's thread has failed: ${cause.message}`, { cause });
     });
     thread.on("exit", () => {
       this.#onEnded();
@@ -107,6 +107,14 @@ export class Worker extends EventEmitter<WorkerEvents> {
       if (this.#error) this.emit("error", this.#error);
     });
     process.nextTick(() => this.#warnOfUnserved(byName.values(), slots)); // once the caller has added its listeners
+  }
+
+  /**
+   * For liveness probes. It is false after an error, and while handlers that ignore their timeout hold
+   * all slots of a queue. It ignores the connection, which a restart would not repair.
+   */
+  get healthy(): boolean {
+    return !this.#error && !this.#runner.stuck;
   }
 
   /** Resolves once the worker has connected. A worker keeps trying while the cluster is unavailable. */
