@@ -3,6 +3,7 @@
 from ._app import App, shared_task
 from ._app_task import AppTask, BoundTask
 from ._async_client import AsyncClient, AsyncJob
+from ._async_result import AsyncResult
 from ._batches import Batch, BatchStatus
 from ._canvas import Signature, chain, chord, group
 from ._client import Client
@@ -60,6 +61,7 @@ __all__ = [
     "AppTask",
     "AsyncClient",
     "AsyncJob",
+    "AsyncResult",
     "BadArguments",
     "Batch",
     "BatchStatus",

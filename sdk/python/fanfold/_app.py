@@ -5,14 +5,21 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, Protocol, cast, overload
 
 from ._app_task import AppTask, BoundTask, P, R
+from ._async_result import AsyncResult, Control
+from ._celery_names import ExplainsMissing, equivalent
 from ._client import Client
+from ._context import CALL_HEADER
 from ._errors import Invalid
+from ._expiry import submit_expiring
+from ._graph import graph_of
 from ._hooks import Hooks
-from ._task_options import TaskOptions, declaration
+from ._job import Job
+from ._task import Task
+from ._task_options import TaskOptions, declaration, submit_options
 from ._worker import Worker
 
 if TYPE_CHECKING:
@@ -84,7 +91,7 @@ def _place(function: Callable[..., Any]) -> tuple[str, str]:
     return function.__module__, function.__qualname__
 
 
-class App(_Registry):
+class App(ExplainsMissing, _Registry):
     """An application's tasks and hooks. The arguments after `name` are those of Client.
 
     It connects at first use, so importing a module of tasks needs no cluster.
@@ -95,6 +102,7 @@ class App(_Registry):
     ) -> None:
         super().__init__(name, lambda: self.client)
         self.hooks = Hooks()
+        self.control = Control(self)
         self._settings: dict[str, Any] = {}
         self._client: Client | None = None
         self.configure(addresses=addresses, **options)
@@ -111,7 +119,10 @@ class App(_Registry):
             "token",
             "worker_token",
         }:
-            raise Invalid(f"App has no option {min(unknown)}: its options are those of Client")
+            raise Invalid(
+                f"App has no option {min(unknown)}: its options are those of Client; "
+                + equivalent(min(unknown))
+            )
         self._settings = self._settings | options
         self._client = None
 
@@ -125,6 +136,29 @@ class App(_Registry):
     def tasks(self) -> list[BoundTask]:
         """The tasks of this app, and all shared tasks."""
         return [*_shared._tasks.values(), *self._tasks.values()]
+
+    def send_task(
+        self,
+        name: str,
+        args: Sequence[Any] | None = None,
+        kwargs: Mapping[str, Any] | None = None,
+        **options: Any,
+    ) -> Job[Any]:
+        """Like apply_async, for an @app.task that this program may not have imported."""
+        if task := self._tasks.get(name) or _shared._tasks.get(name):
+            return task.apply_async(args or (), kwargs, **options)
+        graph = graph_of(Task(name, queue=options.pop("queue", "")))
+        options = submit_options(options)
+        options["headers"] = {**(options.get("headers") or {}), CALL_HEADER: name}
+        doc = {"args": list(args or ()), "kwargs": dict(kwargs or {})}
+
+        def submit(graph: bytes, options: dict[str, Any]) -> Job[Any]:
+            return self.client._submit(graph, doc, options, None)
+
+        return submit_expiring(submit, graph, options, retries=True)
+
+    def AsyncResult(self, job_id: str) -> AsyncResult:
+        return AsyncResult(job_id, self)
 
     def worker(self, **options: Any) -> Worker:
         """A Worker for all tasks and their queues, with reused threads unless `pool` is given."""

@@ -12,7 +12,9 @@ from datetime import datetime, timezone
 from typing import Any, Generic, NoReturn, ParamSpec, TypeVar
 
 from ._async_client import AsyncJob
+from ._async_result import AsyncResult
 from ._canvas import Signature
+from ._celery_names import ExplainsMissing, equivalent
 from ._client import Client
 from ._context import Permanent, RetryAfter, running
 from ._convert import convert
@@ -21,11 +23,12 @@ from ._errback import ERRBACK_WORKFLOW, Request, errback_arguments
 from ._errors import BadArguments, Invalid
 from ._expiry import submit_expiring
 from ._graph import graph_of
-from ._job import Job
+from ._job import STATE_VIEW, Job
 from ._parameters import Arguments, Parameters
+from ._retry import MAX_ATTEMPTS
 from ._submission import decoder_of
 from ._task import Task, by_reference
-from ._task_options import submit_options
+from ._task_options import not_negative, submit_options
 from ._values import Span, instant
 
 P = ParamSpec("P")
@@ -33,7 +36,7 @@ R = TypeVar("R")  # the job's result
 Returned = TypeVar("Returned")  # of a direct call: R, or a coroutine for `async def`
 
 
-class AppTask(Generic[P, Returned, R]):
+class AppTask(ExplainsMissing, Generic[P, Returned, R]):
     """The result of @app.task. Calling it runs the function directly, and `delay` submits it."""
 
     def __init__(
@@ -104,6 +107,19 @@ class AppTask(Generic[P, Returned, R]):
         """A handle for an existing job of this task, with a typed result."""
         return Job(self._client(), job_id, decode=self._decode)
 
+    def AsyncResult(self, job_id: str) -> AsyncResult:
+        """Like job, with Celery's attributes."""
+        return AsyncResult(self.job(job_id))
+
+    def update_state(
+        self, task_id: str | None = None, state: str | None = None, meta: Any = None
+    ) -> None:
+        """Stores the state and info that AsyncResult shows while the task runs."""
+        if task_id not in (None, self.request.id):
+            raise Invalid("update_state can only change the running task: leave out task_id")
+        if context := running.get(None):
+            context.publish(STATE_VIEW, {"state": state, "meta": meta})
+
     def s(self, *args: Any, **kwargs: Any) -> Signature:
         """A call for chain, group or chord. The previous result becomes its first argument."""
         return Signature(self, args, kwargs, immutable=False)
@@ -128,18 +144,24 @@ class AppTask(Generic[P, Returned, R]):
         countdown: Span | None = None,
         eta: datetime | None = None,
         max_retries: int | None = None,
+        **unknown: NoReturn,
     ) -> NoReturn:
         """Ends this attempt by raising RetryAfter, or Permanent if no retries are left."""
+        if unknown:
+            raise TypeError(f"retry has no option {min(unknown)}; {equivalent(min(unknown))}")
         exc = exc or sys.exc_info()[1]
         context = running.get(None)
         if context is None and exc is not None:
             raise exc  # called directly, so nothing would retry it
+        raised = 0
         if max_retries is None:
             max_retries = self.max_retries
+        elif context and context._max_attempts:
+            raised = min(max_retries + 1, MAX_ATTEMPTS)
         elif self.max_retries is not None and max_retries > self.max_retries:
             raise Invalid(
                 f"task {self.name} is declared with max_retries={self.max_retries}, "
-                f"so retry cannot allow {max_retries}: raise it in @app.task"
+                f"so retry cannot allow {max_retries}: raise it in @app.task, or upgrade the nodes"
             )
         if context and max_retries is not None and context._retries >= max_retries:
             if context._stop.seen and context._stop.cause != "timeout":
@@ -149,9 +171,13 @@ class AppTask(Generic[P, Returned, R]):
             countdown = max(
                 0.0, instant(eta, "eta") / 1000 - datetime.now(timezone.utc).timestamp()
             )
-        again = RetryAfter(countdown or 0, str(exc or "") or "the task asked for a retry")
+        again = RetryAfter(
+            not_negative(countdown) or 0, str(exc or "") or "the task asked for a retry"
+        )
         if countdown is None:
             again.after_ms = 0  # the policy's delay
+        if self.max_retries is not None and raised > self.max_retries + 1:
+            again._max_attempts = raised
         raise again from exc
 
     def _errback_parameters(self, told: int) -> Parameters:
@@ -169,6 +195,8 @@ class AppTask(Generic[P, Returned, R]):
         try:
             if context is not None and context.workflow == ERRBACK_WORKFLOW:
                 return errback_arguments(self._client(), self._errback_parameters, doc)
+            if context is not None and context._sent_by_name:
+                return self._parameters.decode_call(doc["args"], doc["kwargs"])
             return self._parameters.decode(doc)
         except BadArguments as e:  # every attempt would get the same input
             raise Permanent(str(e)) from e
@@ -188,6 +216,9 @@ class AppTask(Generic[P, Returned, R]):
         return self._encode(await coroutine)
 
     def _encode(self, result: Any) -> Any:
+        c = running.get(None) if self.definition._ignores_result else None
+        if c and c.workflow == c.step == self.name:  # as in Celery, a later step still gets it
+            return None
         try:
             return convert(f"{self.name}: the result", self._parameters.result.encode, result)
         except BadArguments as e:  # another attempt would repeat the work and fail here again

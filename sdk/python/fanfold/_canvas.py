@@ -82,6 +82,8 @@ class Canvas(ABC):
         )
         one_task = isinstance(self, Signature)
         name = self.task.name if isinstance(self, Signature) else type(self).__name__
+        if isinstance(self, Signature) and whole._links and self.task.definition._ignores_result:
+            name = "link"  # a task drops its result only in a job of its own name
         builder = Builder(name, options.pop("queue", None) or "", one_task and not whole._links)
         built = whole._build(builder, feed)
         graph, client, options = builder.finish(built), self._client(), submit_options(options)

@@ -27,6 +27,7 @@ from ._schedules import Schedules
 from ._submission import Decoder, Graph, Unit, decoder_of, graph_or_name, input_of, job_message
 from ._task import HasTask, In, Out, Task
 from ._values import INLINE_MAX, Span, base, document, instant, millis, name, new_id, value_of
+from ._warnings import warn_once
 from ._wire import Nodes
 
 
@@ -319,4 +320,7 @@ class Client:
 
     def _send(self, jobs: list[dict[str, Any]]) -> list[dict[str, Any]]:
         results: list[dict[str, Any]] = self.call("SubmitJobs", {"jobs": jobs})["results"]
+        for result in results:
+            for note in result.get("notes", ()):  # why no worker can run the job yet
+                warn_once(note)
         return results

@@ -15,6 +15,9 @@ from ._errors import Error, JobCanceled, JobError, JobFailed
 from ._values import Span, clip, document, millis, name, value_of
 
 _LINE_MAX = 4 << 10
+# Marks a job from send_task, whose input has the arguments as they were passed. Tasks do not see
+# the header, because they may pass theirs on to other jobs.
+CALL_HEADER = "fanfold-call"
 
 
 class Permanent(Error):
@@ -27,6 +30,8 @@ class Discard(Error):
 
 class RetryAfter(Error):
     """Fails the attempt and sets the delay before the next one."""
+
+    _max_attempts = 0  # raises the retry policy's limit
 
     def __init__(self, after: Span, message: str = "") -> None:
         super().__init__(message or f"retry after {after}")
@@ -115,6 +120,13 @@ class Context:
     _undone: int = 0  # how often the task has started clean, as after compensation
     _outcome: Mapping[str, Any] = field(default_factory=dict, repr=False)
     _crashes: int = 0  # included in `attempt`
+    _max_attempts: int = 0  # 0 if the node does not tell
+    _sent_by_name: bool = False  # see CALL_HEADER
+
+    @property
+    def last_attempt(self) -> bool:
+        """Whether the retry policy allows no further attempt. Nodes before 0.5 do not tell."""
+        return 0 < self._max_attempts <= self._retries + 1
 
     @property
     def _retries(self) -> int:

@@ -107,9 +107,15 @@ class LocalJob:
         from .testing import task_context  # a worker does not need its imports
 
         stored, attempt, checkpoint = document(_filled(doc), "the input"), 1, None
+        declared = task.definition
+        limit = 1 if declared.at_most_once else declared.retry.attempts or _DEFAULT_ATTEMPTS
         for _ in range(MAX_ATTEMPTS):  # snoozes are not attempts
             with task_context(
-                attempt=attempt, job=self.id, headers=self._headers, checkpoint=checkpoint
+                attempt=attempt,
+                job=self.id,
+                headers=self._headers,
+                checkpoint=checkpoint,
+                last_attempt=attempt >= limit,
             ) as seen:
                 try:
                     result = document(_finished(task._run(exact_value_of(stored))), "the result")
@@ -121,8 +127,10 @@ class LocalJob:
                     return Done(value, doc, task._parameters.result)
             checkpoint = seen.checkpoint
             if not isinstance(error, Snooze):
-                declared = task.definition
-                if declared.at_most_once or not _is_retried(error, declared.retry, attempt):
+                raised = isinstance(error, RetryAfter) and attempt < error._max_attempts
+                if declared.at_most_once or not (
+                    raised or _is_retried(error, declared.retry, attempt)
+                ):
                     break
                 attempt += 1
         if isinstance(error, (Permanent, RetryAfter)) and error.__cause__:

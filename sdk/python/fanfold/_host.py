@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ._client import Client
-from ._context import Context, StopSignal
+from ._context import CALL_HEADER, Context, StopSignal
 from ._errors import Error, OverBudget, Unavailable
 from ._expiry import visible
 from ._outcome import PROCESS_DIED
@@ -36,12 +36,14 @@ def context_of(
         m.get("kind", ""),
         int(m["task"].get("shard", 0)),
         int(m.get("attempt", 1)) + crashes,
-        visible(m.get("headers", {})),
+        {k: v for k, v in visible(m.get("headers", {})).items() if k != CALL_HEADER},
         _ClusterHost(client, m, session, emit, stop),
         stop,
         int(m.get("undone", 0)),
         m.get("outcome", {}),
         crashes,
+        int(m.get("maxAttempts", 0)),
+        CALL_HEADER in m.get("headers", ()),
     )
 
 

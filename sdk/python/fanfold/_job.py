@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from ._client import Client
 
 T = TypeVar("T")
+STATE_VIEW = "celery.state"  # the view that update_state publishes
 
 
 @dataclass(frozen=True)
@@ -170,6 +171,19 @@ class Job(Generic[T]):
 
     def cancel(self, reason: str = "") -> None:
         self._client.cancel(self.id, reason)
+
+    def revoke(self, *, terminate: bool = False) -> None:
+        """Cancels the job. As in Celery, a task that is running continues without `terminate`."""
+        status = self.status()
+        if not status.ended and (terminate or not any(s.state == "STARTED" for s in status.steps)):
+            self.cancel("revoked")
+
+    @property
+    def info(self) -> Any:
+        """The result or error of a finished job, or else the `meta` of its latest update_state."""
+        if self.ready():
+            return self.result(propagate=False)
+        return self._client.views(self.id).get(STATE_VIEW, {}).get("meta")
 
     def signal(self, name: str, value: Any = None, **options: Any) -> None:
         """Sends a signal to the job. The options are `key` and `by`, as in Client.signal."""

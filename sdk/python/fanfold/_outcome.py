@@ -42,6 +42,8 @@ def failure(
         f["error"]["details"] = details
     if isinstance(e, (RetryAfter, Snooze)):
         f["retry_after_ms"] = str(getattr(e, "after_ms", 0))  # a subclass may not have set it
+    if isinstance(e, RetryAfter) and e._max_attempts:
+        f["max_attempts"] = e._max_attempts
     return {"failure": f}
 
 

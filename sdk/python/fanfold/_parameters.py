@@ -174,6 +174,17 @@ class Parameters:
             return self._call({self._only.name: value})
         return self._call({n: self._decode(n, v) for n, v in self._split(doc).items()})
 
+    def decode_call(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
+        """Like decode, for the arguments of a sender that does not know the signature."""
+        try:
+            fields = dict(self._signature.bind(*args, **kwargs).arguments)
+        except TypeError as e:
+            raise BadArguments(f"{self._task}: {e}") from None
+        if self._rest in fields:
+            fields[self._rest] = list(fields[self._rest])
+        fields = fields.pop(self._extra or "", {}) | fields
+        return self._call({n: self._decode(n, v) for n, v in fields.items()})
+
     def _split(self, value: Any) -> Mapping[str, Any]:
         """The arguments in an input, by name."""
         if self._only:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from ._celery_names import equivalent
 from ._convert import convert
 from ._errors import Invalid
 from ._graph import Workflow, graph_of
@@ -88,7 +89,11 @@ def decoder_of(unit: Unit) -> Decoder | None:
     parameters = None if isinstance(unit, _UNTYPED) else as_task(unit)._parameters
     if parameters is None:
         return None
-    return lambda doc: convert(f"{parameters._task}: the result", parameters.result.decode, doc)
+    ignored = not isinstance(unit, _UNTYPED) and as_task(unit)._ignores_result
+    what = f"{parameters._task}: the result"
+    return lambda doc: (
+        None if ignored and doc is None else convert(what, parameters.result.decode, doc)
+    )
 
 
 def graph_or_name(unit: Unit) -> Graph:
@@ -147,6 +152,7 @@ def job_options(given: dict[str, Any]) -> dict[str, Any]:
     if given:
         raise Invalid(
             f"submit has no option {', '.join(sorted(given))}; pass task options to Task or @task"
+            f" ({min(given)}: {equivalent(min(given))})"
         )
     if isinstance(options.get("unique"), (Unique, Throttle, Debounce, KeepLatest)):
         options["unique"] = options["unique"]._json()

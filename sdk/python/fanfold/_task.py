@@ -38,6 +38,8 @@ class Task(Generic[In, Out]):
     # Set for an @app.task, whose values are converted by its type hints.
     _parameters: Parameters | None = field(default=None, repr=False, compare=False)
     at_most_once: bool = False  # fail instead of running again, even after a crash or a shutdown
+    _ignores_result: bool = field(default=False, repr=False)
+    _rate: tuple[int, float] | None = field(default=None, repr=False)  # starts, per seconds
 
     def __call__(self, value: In) -> Out:
         if self.run is None:

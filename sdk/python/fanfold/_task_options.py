@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict
 
+from ._celery_names import equivalent
 from ._errors import Invalid
+from ._rate_limit import rate_of
 from ._retry import MAX_ATTEMPTS, ErrorType, Retry
 from ._task import Task, step_options
 from ._values import Span, count, millis, name
+from ._warnings import warn_once
 
 
 class TaskOptions(TypedDict, total=False):
@@ -28,20 +31,29 @@ class TaskOptions(TypedDict, total=False):
     retry_backoff: bool | float  # the first delay, which then doubles
     retry_backoff_max: Span  # 600 s
     retry_jitter: bool  # on, with retry_backoff
+    retry_kwargs: Mapping[str, Any]  # max_retries and countdown, which replace the above
+    ignore_result: bool  # the result is None, except within a canvas or workflow
+    acks_late: bool  # acknowledgment is always late
+    rate_limit: str | float | None  # such as "10/m", for all workers together
 
 
 _CELERY_RETRY = {"max_retries", "default_retry_delay", "autoretry_for", "dont_autoretry_for"}
-_CELERY_RETRY |= {"retry_backoff", "retry_backoff_max", "retry_jitter"}
+_CELERY_RETRY |= {"retry_backoff", "retry_backoff_max", "retry_jitter", "retry_kwargs"}
 
 
 def declaration(default_name: str, options: TaskOptions) -> Task[Any, Any]:
     """A task with these options and no function."""
     if unknown := options.keys() - TaskOptions.__annotations__.keys():
         raise Invalid(
-            f"task {default_name}: there is no option {min(unknown)}; see docs/migrate/celery.md"
+            f"task {default_name}: there is no option {min(unknown)}; {equivalent(min(unknown))}"
         )
     if "retry" in options and (both := options.keys() & _CELERY_RETRY):
         raise Invalid(f"task {default_name}: pass either retry or {min(both)}")
+    if not options.get("acks_late", True):
+        warn_once(
+            f"task {default_name}: despite acks_late=False, it runs again if its worker is lost; "
+            "at_most_once=True prevents that"
+        )
     soft, hard = options.get("soft_time_limit"), options.get("time_limit")
     timeout = hard if soft is None else soft
     kill_after = None
@@ -57,6 +69,8 @@ def declaration(default_name: str, options: TaskOptions) -> Task[Any, Any]:
         retry=options["retry"] if "retry" in options else _celery_policy(options),
         kill_after=kill_after,
         at_most_once=options.get("at_most_once", False),
+        _ignores_result=options.get("ignore_result", False),
+        _rate=rate_of(default_name, options.get("rate_limit")),
     )
     step_options(task)  # reports invalid options at the declaration
     return task
@@ -71,13 +85,19 @@ class _CeleryRetry(Retry):
 
 def _celery_policy(options: TaskOptions) -> Retry:
     """As in Celery, only self.retry and the errors in autoretry_for lead to another attempt."""
-    retries = options.get("max_retries", 3)
+    given = options.get("retry_kwargs", {})
+    if unknown := given.keys() - {"max_retries", "countdown"}:
+        raise Invalid(f"retry_kwargs can have max_retries and countdown, but not {min(unknown)}")
+    retries = given.get("max_retries")
+    if retries is None:
+        retries = options.get("max_retries", 3)
+    delay = given.get("countdown", options.get("default_retry_delay", 180))
     backoff = options.get("retry_backoff", False)
     return _CeleryRetry(
         attempts=MAX_ATTEMPTS
         if retries is None
         else count(retries, 0, MAX_ATTEMPTS - 1, "max_retries") + 1,
-        first=float(backoff) if backoff else options.get("default_retry_delay", 180),
+        first=float(backoff) if backoff else delay,
         factor=2 if backoff else 1,
         cap=options.get("retry_backoff_max", 600) if backoff else None,
         jitter=1 if backoff and options.get("retry_jitter", True) else 0,
@@ -88,8 +108,14 @@ def _celery_policy(options: TaskOptions) -> Retry:
 
 def submit_options(given: dict[str, Any]) -> dict[str, Any]:
     """The options of apply_async as those of Client.submit, which it accepts too, and `expires`."""
-    options = dict(given)
+    options = given | {"countdown": not_negative(given.get("countdown"))}
+    options.pop("ignore_result", None)  # the result is stored all the same
     for celery, ours in (("countdown", "delay"), ("eta", "at"), ("task_id", "id")):
         if (value := options.pop(celery, None)) is not None:
             options[ours] = value
     return options
+
+
+def not_negative(countdown: Any) -> Any:
+    """A wait until a time in the past is no wait."""
+    return 0 if isinstance(countdown, (int, float)) and countdown < 0 else countdown

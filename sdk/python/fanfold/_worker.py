@@ -21,6 +21,7 @@ from ._hooks import Hooks
 from ._lane import Lane
 from ._output import write_by_line
 from ._pool import Events, Pool
+from ._rate_limit import set_rates
 from ._runner import Runner
 from ._session import Session
 from ._shutdown import Shutdown
@@ -81,7 +82,7 @@ class Worker:
             raise Invalid("the process pool needs fork, which this system lacks: use threads")
         if pool != "processes" and (max_tasks_per_child or max_memory_per_child):
             raise Invalid("max_tasks_per_child and max_memory_per_child need the process pool")
-        client = client._for_workers()
+        self._application, client = client, client._for_workers()
         self._client, self._pool, self._exit_when_stuck = client, pool, exit_when_stuck
         self._runner = Runner(client, self._tasks, hooks or Hooks())
         self._max_tasks = count(max_tasks_per_child, 0, 1 << 62, "max_tasks_per_child")
@@ -139,6 +140,7 @@ class Worker:
         with handling(handlers) if main else contextlib.nullcontext():
             self._work.pool.open()
             try:
+                set_rates(self._application, self._tasks.values(), lambda: self._stopping)
                 self._serve()
             finally:
                 self._work.pool.close()

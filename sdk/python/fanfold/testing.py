@@ -71,6 +71,7 @@ def task_context(
     job: str = "",
     headers: Mapping[str, str] | None = None,
     checkpoint: Any = None,
+    last_attempt: bool = False,
 ) -> Iterator[Recording]:
     """Lets tasks that are called in the block use current() and self.request, without a cluster."""
     recording = Recording(checkpoint=checkpoint)
@@ -86,6 +87,7 @@ def task_context(
             headers or {},
             host,
             recording._stop,
+            _max_attempts=attempt if last_attempt else attempt + 1,
         )
     )
     try:

@@ -185,7 +185,7 @@ def test_mistakes_are_rejected_at_the_declaration():
         lambda: task("t")(lambda x, y: 0),
         lambda: task("t", retry=3)(lambda x: 0),
         lambda: task("t", retry=Retry(permanent_on=[int]))(lambda x: 0),
-        lambda: sample.app.task(name="t", acks_late=True)(lambda: 0),
+        lambda: sample.app.task(name="t", base=object)(lambda: 0),
         lambda: sample.app.task(name="sample.add")(lambda: 0),
     ):
         with pytest.raises(Invalid):

@@ -1,0 +1,132 @@
+import threading
+from datetime import date
+
+import pytest
+
+from fanfold import App, AsyncResult, Invalid, JobFailed, chain, current
+from fanfold._app import apps
+from fanfold.testing import running_worker
+
+
+@pytest.fixture
+def new_app(fanfold_client):
+    before = list(apps)
+
+    def make():
+        app = App()
+        app._client = fanfold_client
+        return app
+
+    yield make
+    apps[:] = before
+
+
+def test_an_ignored_result_is_dropped_but_still_passed_on(new_app):
+    app = new_app()
+    odd = app.task(name="odd", ignore_result=True, acks_late=True)(lambda: {7: object()})
+
+    @app.task(ignore_result=True)
+    def double(n: int) -> int:
+        return 2 * n
+
+    seen = []
+    note = app.task(name="note")(lambda n: seen.append(n))
+    with running_worker(app.worker()):
+        assert odd.delay().get() is None
+        assert odd.apply_async(queue="default", countdown=-1).get() is None
+        assert double.delay(1).get() is None
+        chain(double.s(1), double.s(), note.s())().get()
+        double.apply_async((5,), link=note.s()).get()
+    assert seen == [4, 10]
+
+
+def test_retries_follow_retry_kwargs_and_a_raised_max_retries(new_app):
+    app, last, retries = new_app(), [], []
+
+    @app.task(autoretry_for=(OSError,), retry_kwargs={"max_retries": 1, "countdown": 0})
+    def automatic():
+        last.append(current().last_attempt)
+        raise OSError
+
+    @app.task(bind=True)
+    def explicit(self):
+        retries.append(self.request.retries)
+        raise self.retry(countdown=0, max_retries=5)
+
+    with running_worker(app.worker()):
+        for task in (automatic, explicit):
+            assert isinstance(task.delay().get(propagate=False), JobFailed)
+            assert task.apply().failed()
+    assert (last, retries) == ([False, True] * 2, [0, 1, 2, 3, 4, 5] * 2)
+
+
+def test_send_task_needs_no_signature(new_app):
+    app, sender = new_app(), new_app()
+    app.task(name="one")(lambda x: [x, dict(current().headers)])
+
+    @app.task(name="many")
+    def many(day: date, b=2, *rest, **more):
+        return [day.year, b, list(rest), more]
+
+    with running_worker(app.worker()):
+        assert sender.send_task("one", [[1]]).get() == [[1], {}]
+        assert sender.send_task("one", kwargs={"x": 1}).get() == [1, {}]
+        assert sender.send_task("many", ("2020-01-02", 3, 4), {"k": 5}).get() == [
+            2020,
+            3,
+            [4],
+            {"k": 5},
+        ]
+        assert app.send_task("many", [date(2021, 1, 1)]).get() == [2021, 2, [], {}]
+        with pytest.raises(JobFailed, match="missing"):
+            sender.send_task("many").get()
+
+
+def test_async_result_follows_update_state_and_revoke(new_app, eventually):
+    app, finish = new_app(), threading.Event()
+
+    @app.task(bind=True)
+    def slow(self):
+        self.update_state(state="PROGRESS", meta={"done": 1})
+        return finish.wait(60)
+
+    spared, killed = app.AsyncResult(slow.delay().id), slow.AsyncResult(slow.delay().id)
+    later = AsyncResult(slow.apply_async(countdown=3600).id)
+    assert (spared.state, spared.info) == ("PENDING", None)
+    with running_worker(app.worker(concurrency=2)):
+        eventually(lambda: spared.state == killed.state == "PROGRESS")
+        assert spared.info == {"done": 1}
+        app.control.revoke([spared.id, later.id])
+        killed.revoke(terminate=True)
+        finish.set()
+        assert spared.get() is spared.result is True
+    assert [r.status for r in (spared, killed, later)] == ["SUCCESS", "REVOKED", "REVOKED"]
+
+
+def test_differences_and_notes_are_logged_once(new_app, caplog):
+    app = new_app()
+    task = app.task(name="limited", rate_limit="0.5/m", acks_late=False)(lambda: 1)
+    with running_worker(app.worker()):
+        task.delay().get()
+        for _ in range(2):
+            app.send_task("unheard-of")
+    (limit,) = (x["limit"] for x in app.client.call("ListLimits", {})["limits"])
+    assert (limit["name"], limit["n"], limit["periodMs"]) == ("limited", "1", "120000")
+    for text in ("all workers together", "acks_late=False", "unheard-of"):
+        assert sum(text in message for message in caplog.messages) == 1
+
+
+def test_other_spellings_name_their_equivalents(new_app):
+    app = new_app()
+    task = app.task(name="t")(lambda: 0)
+    for use, equivalent in (
+        (lambda: app.task(base=object)(lambda: 0), "app.hooks"),
+        (lambda: app.conf, "schedules.set"),
+        (lambda: app.configure(broker="redis://"), "FANFOLD_ADDR"),
+        (lambda: app.control.inspect(), "worker list"),
+        (lambda: task.starmap([]), "group"),
+        (lambda: task.apply_async(routing_key="a"), "use queue"),
+        (lambda: task.retry(args=[1]), "keeps its arguments"),
+    ):
+        with pytest.raises((Invalid, AttributeError, TypeError), match=equivalent):
+            use()
