@@ -10,6 +10,7 @@ func TestVersion_TheSDKsAndTheReleaseNotesAgree(t *testing.T) {
 	number := strings.TrimPrefix(release, "v")
 	for file, line := range map[string]string{
 		"../../sdk/python/pyproject.toml":   `version = "` + number + `"`,
+		"../../sdk/ruby/fanfold.gemspec":    `  spec.version = "` + number + `"`,
 		"../../sdk/typescript/package.json": `  "version": "` + number + `",`,
 		"../../docs/release-notes.md":       "## " + number,
 	} {

@@ -1,0 +1,89 @@
+# frozen_string_literal: true
+
+require "active_job"
+
+module Fanfold
+  # What every Active Job class gains.
+  module JobOptions
+    # Sets Fanfold's attempts and timeout, and the unique key: true for all arguments, or a function of them.
+    def fanfold_options(**options)
+      options.assert_valid_keys(:attempts, :timeout, :unique)
+      self.fanfold_settings = fanfold_settings.merge(options)
+    end
+
+    # Creates or updates a schedule, with either cron or every.
+    def fanfold_schedule(id, arguments = [], cron: nil, zone: nil, every: nil)
+      task, input, options = ActiveJob::QueueAdapters::FanfoldAdapter.submission(new(*arguments))
+      input = input.except("job_id", "enqueued_at") # each run has its own
+      Fanfold.client.schedule(id, task, input, cron:, zone:, every:, **options.except(:unique, :delay))
+    end
+  end
+end
+
+module ActiveJob
+  # Active Job looks for adapters here.
+  module QueueAdapters
+    # The adapter for config.active_job.queue_adapter = :fanfold.
+    #
+    # All classes share one task, so a worker can run those that load lazily. The class gives the
+    # job its workflow's name.
+    class FanfoldAdapter < (const_defined?(:AbstractAdapter) ? AbstractAdapter : Object)
+      TASK = "active_job"
+
+      def enqueue(job) = enqueue_at(job, nil)
+
+      def enqueue_at(job, time)
+        job.provider_job_id = Fanfold.client.submit_all([self.class.submission(job, time)]).first
+      end
+
+      def enqueue_all(jobs)
+        Fanfold.client.submit_all(jobs.map { |job| self.class.submission(job, job.scheduled_at) }) do |i, id|
+          jobs[i].provider_job_id = id
+          jobs[i].try(:successfully_enqueued=, true)
+        end.size
+      end
+
+      def enqueue_after_transaction_commit? = true
+
+      def stopping? = Fanfold.current&.stopped == :shutdown
+
+      class << self
+        def submission(job, time = nil)
+          input = job.serialize
+          options = { name: job.class.name.gsub("::", "."), queue: job.queue_name, priority: job.priority&.clamp(0, 9),
+                      delay: time && (time.to_f - Time.now.to_f), unique: unique(job, input) }
+          [TASK, input, job.class.fanfold_settings.merge(options)]
+        end
+
+        # The handler of TASK.
+        def call(input, attempt)
+          application = Rails.application if defined?(Rails.application)
+          application ? application.reloader.wrap { execute(input, attempt) } : execute(input, attempt)
+          nil
+        end
+
+        private
+
+        def execute(input, attempt)
+          name = input.fetch("job_class")
+          raise Fanfold::Permanent, "#{name} is not a job class" unless name.constantize < ActiveJob::Base
+
+          ActiveJob::Base.execute({ "job_id" => attempt.job }.merge(input, "provider_job_id" => attempt.job))
+        end
+
+        def unique(job, input)
+          return unless (by = job.class.fanfold_settings[:unique])
+
+          key = JSON.generate(by == true ? input["arguments"] : Arguments.serialize([by.call(*job.arguments)]))
+          # retry_on enqueues while the failed job still holds the key, and must not count as its duplicate.
+          { key: OpenSSL::Digest.hexdigest("SHA256", key), onConflict: job.executions.positive? ? "wait" : "existing" }
+        end
+      end
+    end
+  end
+end
+
+ActiveSupport.on_load(:active_job) do
+  class_attribute :fanfold_settings, instance_accessor: false, default: {}.freeze
+  extend Fanfold::JobOptions
+end

@@ -1,0 +1,122 @@
+# frozen_string_literal: true
+
+module Fanfold
+  # Submits jobs. It can be shared by threads, and repeats failed calls without creating duplicates.
+  # Durations are in seconds.
+  class Client
+    CHUNK_BYTES = 256 << 10
+    BATCH_JOBS = 1000
+    BATCH_BYTES = 512 << 10
+    MAX_NOTES = 1000
+
+    attr_reader :namespace
+
+    # The timeout is that of one call, including its retries.
+    def initialize(address: env("ADDR") || "127.0.0.1:7400", namespace: "default", certificates: env("TLS"),
+                   token: env("TOKEN"), worker_token: env("WORKER_TOKEN"), timeout: 30)
+      @connection = Connection.new(address, certificates, token || worker_token)
+      @for_workers = [address, certificates, worker_token || token]
+      @namespace = namespace
+      @timeout = timeout
+      @noted = {}
+    end
+
+    # The default would show the tokens.
+    def inspect = "#<Fanfold::Client #{namespace}>"
+
+    # Returns the job's ID once it is durable. That of a duplicate is the existing job's.
+    def submit(task, input = nil, **options) = submit_all([[task, input, options]]).first
+
+    # Submits a list of [task, input, options], and returns the IDs. It is not atomic, so it also
+    # yields the position and ID of each job that is stored.
+    def submit_all(list)
+      jobs = list.map { |task, input, options| Messages.job(task, **options.to_h).update(input: value(input)) }
+      batches(jobs).each_with_object([]) do |batch, ids|
+        results = send_jobs(batch)
+        results.each do |result|
+          yield ids.size, result["id"] if block_given? && !result["error"]
+          ids << result["id"]
+        end
+        error = results.filter_map { |result| error_of(result) }.first
+        raise error if error
+      end
+    end
+
+    # Waits for a job's result. It raises an Error with JOB_FAILED or JOB_CANCELED.
+    def result(id)
+      path = "/v1/jobs/#{URI.encode_www_form_component(id)}/result?#{URI.encode_www_form(namespace:, waitMs: 5000)}"
+      loop do
+        status, value = @connection.retrying(@timeout) { @connection.request(path, wait: 5) }
+        return value if status == 200
+      end
+    end
+
+    def cancel(id) = call("CancelJob", id:)
+
+    # Creates or updates a schedule, with either cron or every. It needs the role operate.
+    def schedule(id, task, input = nil, cron: nil, zone: nil, every: nil, **options)
+      times = { name: id, cron:, zone:, everyMs: Messages.millis(every), input: value(input) }.compact
+      call("SetSchedule", schedule: Messages.template(task, **options).update(times))
+    end
+
+    # Calls any unary method of the API, by default in the client's namespace.
+    def call(method, request = {}) = @connection.retrying(@timeout) { post(method, request) }
+
+    def worker(handlers, **options) = Worker.new(Connection.new(*@for_workers), namespace, handlers, **options)
+
+    private
+
+    def env(name) = ENV.fetch("FANFOLD_#{name}", "").then { |value| value unless value.empty? }
+
+    def post(method, request)
+      raise Error.new("INVALID", "#{method.inspect} is not a method of the API") unless method.match?(/\A\w+\z/)
+
+      body = JSON.generate(Messages.in_namespace(method, request, namespace))
+      @connection.request("/fanfold.v1.Fanfold/#{method}", body, wait: 2).last
+    end
+
+    def value(input)
+      json = Messages.document(input)
+      return { inline: Messages.base64(json) } if json.bytesize <= CHUNK_BYTES
+
+      blob = SecureRandom.base64(16)
+      sums = (0...json.bytesize).step(CHUNK_BYTES).each_with_index.map do |offset, index|
+        chunk = json.byteslice(offset, CHUNK_BYTES)
+        call("PutChunk", blob:, index:, data: Messages.base64(chunk))
+        OpenSSL::Digest.digest("SHA256", chunk)
+      end
+      { blob: { id: blob, size: json.bytesize, sha256: Messages.base64(OpenSSL::Digest.digest("SHA256", sums.join)) } }
+    end
+
+    def batches(jobs)
+      bytes = 0
+      jobs.chunk { |job| (bytes += job[:graph].size + job[:input][:inline].to_s.size) / BATCH_BYTES }
+          .flat_map { |_, some| some.each_slice(BATCH_JOBS).to_a }
+    end
+
+    # Returns a result for each job. Only those that have failed temporarily are sent again.
+    def send_jobs(jobs)
+      results = {}
+      @connection.retrying(@timeout) do
+        left = jobs.reject { |job| results.key?(job[:id]) }
+        answers = post("SubmitJobs", jobs: left).fetch("results")
+        left.zip(answers) { |job, result| results[job[:id]] = result unless error_of(result)&.transient? }
+        answers.each { |result| result["notes"]&.each { |note| log_once(note) } }
+        raise answers.filter_map { |result| error_of(result) }.find(&:transient?) if results.size < jobs.size
+      end
+      jobs.map { |job| results[job[:id]] }
+    rescue Error => e
+      jobs.map { |job| results[job[:id]] || { "error" => { "code" => e.code, "message" => e.message } } }
+    end
+
+    def error_of(result) = result["error"] && Error.new(*result["error"].values_at("code", "message"))
+
+    # A note says why no worker can run a job yet.
+    def log_once(note)
+      return if @noted.key?(note) || @noted.size >= MAX_NOTES
+
+      @noted[note] = true
+      Fanfold.log(note)
+    end
+  end
+end

@@ -1,0 +1,117 @@
+# frozen_string_literal: true
+
+module Fanfold
+  # Sends requests to one node, and moves to the next when that fails. A follower forwards them to
+  # the leader. It can be shared by threads, and survives a fork.
+  class Connection
+    NETWORK_ERRORS = [IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError,
+                      Net::HTTPBadResponse, Net::ProtocolError, JSON::ParserError].freeze
+
+    def initialize(address, certificates, token)
+      @certificates = certificates
+      @nodes = Array(address).join(",").split(",").map(&:strip).map do |node|
+        URI((node.include?("://") ? node : "http#{"s" if certificates}://#{node}").chomp("/"))
+      end
+      if @nodes.empty? || !@nodes.all?(certificates ? URI::HTTPS : URI::HTTP)
+        raise Error.new("INVALID", "an address must be HOST:PORT or a URL, which with certificates needs https")
+      end
+
+      @headers = { "Content-Type" => "application/json", "Accept-Encoding" => "identity" }
+      @headers["Authorization"] = "Bearer #{token.strip}" if token
+      @lock = Mutex.new
+      @idle = []
+      @pid = Process.pid
+    end
+
+    # Repeats the block while it fails temporarily, for up to that many seconds.
+    def retrying(timeout)
+      deadline = Fanfold.now + timeout
+      unknown = false
+      (0..).each do |tries|
+        return yield
+      rescue Error => e
+        unknown ||= e.code == "OUTCOME_UNKNOWN"
+        if !e.transient? || Fanfold.now > deadline
+          raise(unknown && e.transient? ? Error.new("OUTCOME_UNKNOWN", e.message) : e)
+        end
+
+        sleep([0.02 * tries, 0.5].min)
+      end
+    end
+
+    # Makes one try, with GET if there is no body. Returns the status and the decoded response. The
+    # node may take wait seconds to respond.
+    def request(path, body = nil, wait: 0, headers: {})
+      node, http = take
+      http ||= connect(node)
+      http.read_timeout = http.write_timeout = wait + 3 + (body.to_s.bytesize / 1e6)
+      response = http.send_request(body ? "POST" : "GET", node.path + path, body, @headers.merge(headers))
+      raise error_of(response) unless %w[200 202].include?(response.code)
+      raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i
+
+      decoded = JSON.parse(response.body, max_nesting: false)
+      kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
+      [response.code.to_i, decoded]
+    rescue Error => e
+      leave(node) if e.transient?
+      raise
+    rescue *NETWORK_ERRORS => e
+      leave(node)
+      raise Error.new(http ? "OUTCOME_UNKNOWN" : "UNAVAILABLE", "#{node}: #{Fanfold.text(e.message)[0, 500]}")
+    ensure
+      http.finish if http && !kept
+    end
+
+    private
+
+    def take
+      @lock.synchronize do
+        @idle = [] unless @pid == Process.pid # the parent process still uses them
+        @pid = Process.pid
+        [@nodes.first, @idle.pop]
+      end
+    end
+
+    def leave(node)
+      @lock.synchronize do
+        next unless node.equal?(@nodes.first)
+
+        @nodes.rotate!
+        @idle.each(&:finish).clear
+      end
+    end
+
+    def connect(node)
+      options = { use_ssl: node.scheme == "https", open_timeout: 3, keep_alive_timeout: 30, max_retries: 0 }
+      Net::HTTP.start(node.hostname, node.port, nil, options.merge(tls_options))
+    end
+
+    # The files are read for each connection, so renewed certificates need no restart.
+    def tls_options
+      return {} unless @certificates
+
+      ca, cert, key = %w[ca.crt tls.crt tls.key].map { |name| File.join(@certificates, name) }
+      options = File.exist?(ca) ? { cert_store: OpenSSL::X509::Store.new.add_file(ca) } : {}
+      if File.exist?(cert)
+        leaf, *chain = OpenSSL::X509::Certificate.load(File.read(cert))
+        options.update(cert: leaf, extra_chain_cert: chain, key: OpenSSL::PKey.read(File.read(key)))
+      end
+      options.empty? ? raise(Error.new("TLS", "#{@certificates} has neither ca.crt nor tls.crt")) : options
+    end
+
+    def error_of(response)
+      text = Fanfold.text(response.body)
+      info = response.content_type == "application/json" ? JSON.parse(response.body) : {}
+      if response.code == "422"
+        code = info["code"] == "CANCELED" ? "JOB_CANCELED" : "JOB_FAILED"
+        return Error.new(code, info["message"], type: info["type"], details: info["details"])
+      end
+      info = info.dig("details", 0, "debug") || info # the full API wraps its errors
+      return Error.new(info["code"], info["message"]) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
+
+      temporary = %w[408 429 500 502 503 504].include?(response.code)
+      Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{response.code}: #{text[0, 500]}")
+    end
+  end
+  private_constant :Connection
+end

@@ -1,0 +1,26 @@
+# frozen_string_literal: true
+
+module Fanfold
+  # A failed call. Its code is one of the API's, UNAVAILABLE, TLS, HTTP, JOB_FAILED or JOB_CANCELED.
+  class Error < StandardError
+    TRANSIENT = %w[UNAVAILABLE NO_LEADER NOT_LEADER OUTCOME_UNKNOWN OVERLOADED].freeze
+
+    # With JOB_FAILED, type and details are those of the task's error.
+    attr_reader :code, :type, :details
+
+    def initialize(code, message, type: nil, details: nil)
+      super(message)
+      @code = code
+      @type = type
+      @details = details
+    end
+
+    def transient? = TRANSIENT.include?(code)
+  end
+
+  # Fails a job without further attempts.
+  class Permanent < StandardError; end
+
+  # Ends an attempt that was told to stop. It is no StandardError, so retry_on does not count it.
+  class Stopped < Exception; end # rubocop:disable Lint/InheritException
+end

@@ -1,0 +1,62 @@
+# frozen_string_literal: true
+
+# .ci/ruby runs this in a copy of the Sidekiq guide's application, with the installed gem and a node.
+require "minitest/autorun"
+require "timeout"
+require_relative "jobs"
+
+class RailsTest < Minitest::Test
+  def setup
+    File.write("notes", "")
+    FileUtils.mkdir_p("sent")
+  end
+
+  def client = Fanfold.client
+
+  def notes = File.readlines("notes", chomp: true)
+
+  # Runs a worker until the block holds.
+  def work(*flags)
+    pid = spawn("fanfold-worker", *flags)
+    Timeout.timeout(90) { sleep 0.05 until yield }
+  ensure
+    Process.kill("TERM", pid)
+    assert_predicate Process.wait2(pid).last, :success?
+  end
+
+  def test_the_example_of_the_guide
+    2.times { load "enqueue.rb" }
+    2.times { client.call("TriggerSchedule", name: "probe") }
+    work("-q", "mail,3", "-q", "other") { client.call("ListJobs", state: "RUNNING", queue: "mail")["jobs"].nil? }
+    assert_equal %w[ann bob probe probe], Dir["sent/*"].map { |file| File.read(file)[/\w+/] }.sort
+  end
+
+  def test_strict_queues_priorities_bulk_and_delays
+    Probe::NoteJob.set(queue: "low").perform_later("low", suffix: :"!")
+    jobs = %w[a b].map { |text| Probe::NoteJob.new(text) }
+    assert_equal 2, ActiveJob::Base.queue_adapter.enqueue_all(jobs)
+    assert_equal "Probe.NoteJob", client.call("GetJob", id: jobs.last.provider_job_id).dig("job", "workflow")
+    Probe::NoteJob.set(priority: -3, wait_until: 1.hour.ago).perform_later("urgent")
+    Probe::NoteJob.set(wait: 1.hour).perform_later("later")
+    Process.wait(fork { exit!(Probe::NoteJob.perform_later("forked").provider_job_id.size) })
+    work("-r", "#{__dir__}/jobs.rb", "-q", "default", "-q", "low", "-c", "1") { notes.size >= 5 }
+    assert_equal %w[urgent a b forked low!], notes
+  end
+
+  def test_retry_on_of_a_unique_job_in_the_executor_and_other_classes
+    ids = %w[first second].map { |text| Probe::FlakyJob.perform_later(7, text).provider_job_id }
+    assert_equal(*ids)
+    client.submit("active_job", { job_class: "File" })
+    dead = -> { client.call("ListDead").fetch("jobs", []).map { |job| job["message"] } }
+    work("-r", "#{__dir__}/jobs.rb") { dead.call.size == 2 }
+    assert_equal ["first 1 true", "first 2 true", "first 3 true"], notes
+    assert_equal ["File is not a job class", "no"], dead.call.sort
+  end
+
+  def test_errors_have_codes_and_a_bulk_names_what_it_has_stored
+    assert_equal "NOT_FOUND", assert_raises(Fanfold::Error) { client.call("GetSchedule", name: "none") }.code
+    stored = []
+    error = assert_raises(Fanfold::Error) { client.submit_all([["no name", 1], ["t", 2]]) { |i, _| stored << i } }
+    assert_equal ["INVALID", [1]], [error.code, stored]
+  end
+end
