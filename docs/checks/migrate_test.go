@@ -12,24 +12,26 @@ import (
 
 var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
 
-// Each block of Go in a page must appear in docs/examples/migrate, where it is compiled and run.
+// Each block of Fanfold code in a page must appear in docs/examples/migrate, where it is run.
 func TestMigrate_CodeIsThatOfTheExamples(t *testing.T) {
 	for _, page := range migrations(t) {
-		system := strings.TrimSuffix(path.Base(page), ".md")
-		var code strings.Builder
-		for _, file := range files(t, ".go") {
-			if path.Dir(file) == "docs/examples/migrate/"+system && !strings.HasSuffix(file, "_test.go") {
-				code.WriteString(read(t, "../"+file))
+		examples := "docs/examples/migrate/" + strings.TrimSuffix(path.Base(page), ".md") + "/"
+		blocks := 0
+		for language, extension := range map[string]string{"go": ".go", "ts": ".mts", "ruby": ".rb", "csharp": ".cs"} {
+			var code strings.Builder
+			for _, file := range files(t, extension) {
+				if strings.HasPrefix(file, examples) && !strings.HasSuffix(file, "_test.go") {
+					code.WriteString(read(t, "../"+file))
+				}
+			}
+			for _, m := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(read(t, page), -1) {
+				if blocks++; !strings.Contains(code.String(), m[1]) {
+					t.Errorf("%s has code that is not in %s:\n%s", page, examples, m[1])
+				}
 			}
 		}
-		blocks := goBlock.FindAllStringSubmatch(read(t, page), -1)
-		if n := len(blocks) + len(typeScriptBlock.FindAllString(read(t, page), -1)); n < 3 {
-			t.Errorf("%s shows %d pieces of tested code", page, n)
-		}
-		for _, m := range blocks {
-			if !strings.Contains(code.String(), m[1]) {
-				t.Errorf("%s has Go code that is not in docs/examples/migrate/%s:\n%s", page, system, m[1])
-			}
+		if blocks < 3 {
+			t.Errorf("%s shows %d pieces of tested code", page, blocks)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 var (
 	fanfold     = flag.String("fanfold", "", "the binary of the nodes; without it the tests skip")
-	source      = flag.String("source", "../..", "the checkout whose Python SDK and example workers are tested")
+	source      = flag.String("source", "../..", "the checkout whose SDKs and example workers are tested")
 	shortLease  = flag.Duration("lease", 3*time.Second, "the lease TTL in scenarios that outlast it; raise it on a busy machine")
 	waitLimit   = flag.Duration("wait", time.Minute, "how long a scenario waits for one event")
 	concurrency = flag.Int("concurrency", 16, "how many scenarios run at once")
@@ -56,6 +56,7 @@ const (
 	embedding      feature = "a shutdown that is separate from the end of its process"
 	mutualTLS      feature = "client certificates"
 	errorCallbacks feature = "error callbacks"
+	stopReasons    feature = "the cluster's reasons for stopping a task"
 )
 
 type driver struct {
@@ -71,11 +72,14 @@ func builtInDrivers(t *testing.T) []driver {
 	self, err := os.Executable()
 	must(t, err)
 	python := func(pool string) []string { return []string{"python3", absolute(t, "drivers/driver.py"), pool} }
-	plain := []feature{client, namespaces, errorOptions, progress, blocking, embedding, mutualTLS, errorCallbacks}
+	plain := []feature{client, namespaces, errorOptions, progress, blocking, embedding, mutualTLS, errorCallbacks, stopReasons}
+	thin := []feature{progress, embedding, errorCallbacks, stopReasons} // their workers use /v1/
 	return []driver{
 		{name: "go", command: []string{self, goDriverArgument}, lacks: []feature{errorCallbacks}},
 		{name: "python", command: python("processes")},
 		{name: "python-threads", command: python("threads"), lacks: []feature{client, blocking}}, // its client is the same
+		{name: "ruby", command: []string{"ruby", "-I", absolute(t, *source, "sdk/ruby/lib"), absolute(t, "drivers/driver.rb")}, lacks: thin},
+		{name: "dotnet", command: []string{"fanfold-dotnet-driver"}, lacks: thin}, // .ci/dotnet builds it
 		{name: "node-example", command: []string{"node"}, lacks: plain, example: &nodeExample},
 		{name: "ruby-example", command: []string{"ruby"}, lacks: plain, example: &rubyExample},
 	}

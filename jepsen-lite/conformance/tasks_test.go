@@ -97,7 +97,7 @@ func timeout(w *world) {
 	w.wantWorking() // the timeout also runs while a worker starts its processes
 	slow := w.act(action{Do: "hold"}, sdk.Timeout(2*time.Second), sdk.HardTimeout(time.Hour), attempts(2))
 	w.wantFailure(slow.id)
-	if w.driver.example == nil {
+	if w.driver.has(stopReasons) {
 		slow.awaitEvents("start", "stop timeout", "start", "stop timeout")
 	} else { // under /v1/ the cluster cancels the attempt too, without a reason, and may be first
 		w.eventually("both runs have stopped", func() bool { return len(slow.events()) == 4 })

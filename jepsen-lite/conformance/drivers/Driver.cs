@@ -1,0 +1,101 @@
+// Drives sdk/dotnet for the conformance suite.
+using System.Text.Json;
+using Fanfold;
+
+var builder = Host.CreateEmptyApplicationBuilder(null);
+builder.Logging.AddConsole(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
+builder.Services.AddFanfold(options =>
+{
+    (options.Namespace, options.WorkerCount, options.Timeout) = (Actor.Setting("NAMESPACE"), 4, TimeSpan.FromMinutes(1));
+    options.Lease = TimeSpan.FromMilliseconds(int.Parse(Actor.Setting("LEASE_MS")));
+    options.Drain = TimeSpan.FromMilliseconds(int.Parse(Actor.Setting("DRAIN_MS")));
+})
+    .AddJobHandler(Actor.Echo, (Actor _, JsonElement input, JobContext _) => Task.FromResult(input))
+    .AddJobHandler(new JobType<Act>(Actor.Setting("PREFIX") + ".act"), (Actor actor, Act act, JobContext context) => actor.ActAsync(act, context));
+using var host = builder.Build();
+if (args[^1] == "worker")
+{
+    await host.RunAsync();
+    return;
+}
+var client = host.Services.GetRequiredService<FanfoldClient>();
+while (Console.ReadLine() is { } line)
+{
+    Console.WriteLine(JsonSerializer.Serialize(await AnswerAsync(JsonSerializer.Deserialize<Request>(line, JsonSerializerOptions.Web)!), JsonSerializerOptions.Web));
+}
+
+async Task<object> AnswerAsync(Request request)
+{
+    Task<string> Submit(JsonElement input) => client.EnqueueAsync(new JobType<JsonElement>(request.Task), input, key: request.Key);
+    try
+    {
+        var ids = new List<string>();
+        foreach (var some in (request.Inputs ?? []).Chunk(20)) ids.AddRange(await Task.WhenAll(some.Select(Submit)));
+        if (request.Op == "cancel") await client.CancelAsync(request.Id);
+        return request.Op switch
+        {
+            "submit" => new { id = await Submit(request.Input) },
+            "result" => new { result = await client.ResultAsync<JsonElement>(request.Id) },
+            "relay" => new { id = await Submit(await client.ResultAsync<JsonElement>(request.Id)) },
+            _ => new { ids },
+        };
+    }
+    catch (Exception e) when (e is FanfoldException or JsonException)
+    {
+        var ofJob = e.InnerException as JobException;
+        return new { error = new { (e as FanfoldException)?.Code, e.Message, ofJob?.Type, ofJob?.Details } };
+    }
+}
+
+internal sealed record Request(string Op, string Id, string Task, string? Key, JsonElement Input, JsonElement[]? Inputs);
+
+internal sealed record Act(string Id, string Do, int N, string Text);
+
+internal sealed class UnprintableException : Exception
+{
+    public override string Message => throw new NotSupportedException();
+}
+
+internal sealed class Actor(FanfoldClient client)
+{
+    internal static readonly JobType<JsonElement> Echo = new(Setting("PREFIX") + ".echo");
+    private static readonly Lock Events = new();
+    private static readonly Func<object>[] OddOutcomes =
+    [
+        () => double.NaN,
+        () => typeof(int),
+        () => throw new OperationCanceledException(),
+        () => throw new InvalidDataException("lone \ud800"),
+        () => throw new InvalidDataException(new string('é', 1 << 20)),
+        () => throw new UnprintableException(),
+    ];
+
+    internal static string Setting(string name) => Environment.GetEnvironmentVariable("CONFORMANCE_" + name)!;
+
+    internal async Task<object?> ActAsync(Act act, JobContext context)
+    {
+        var file = Path.Combine(Setting("DIR"), act.Id);
+        lock (Events) File.AppendAllText(file, "start\n");
+        if (act.Do == "block") Thread.Sleep(act.N);
+        while (act.Do is "hold" or "ignore" && !File.Exists(file + ".go"))
+        {
+            if (act.Do == "hold" && context.Cancellation.IsCancellationRequested)
+            {
+                lock (Events) File.AppendAllText(file, $"stop {context.Stopped.ToString().ToLowerInvariant()}\n");
+                context.Cancellation.ThrowIfCancellationRequested();
+            }
+            await Task.Delay(20);
+        }
+        return act.Do switch
+        {
+            "info" => new { context.Job, context.Attempt, context.Key, context.Headers },
+            "fail" => context.Attempt <= act.N ? throw new IOException(act.Text) : context.Attempt,
+            "permanent" => throw new JobException(act.Text) { Permanent = true },
+            "declared" => throw new JobException("declined") { Type = "card_declined", Details = JsonSerializer.SerializeToElement(new { limit = act.N }) },
+            "odd" => act.N < OddOutcomes.Length ? OddOutcomes[act.N]() : "none",
+            "large" => new string('x', act.N),
+            "submit" => await client.ResultAsync<string>(await client.EnqueueAsync(Echo, JsonSerializer.SerializeToElement(act.Text))),
+            _ => act.Id,
+        };
+    }
+}
