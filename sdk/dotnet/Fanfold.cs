@@ -339,6 +339,7 @@ internal sealed class Worker(FanfoldOptions options, IEnumerable<Handler> regist
                 tasks = handlers.Keys,
                 queues = handlers.Values.Select(handler => handler.Queue).Distinct().ToDictionary(queue => queue, _ => 1),
                 slots = options.WorkerCount,
+                isolate = true,
                 running = held.Keys,
                 ttlMs,
                 waitMs = StoppingFor < 0 ? Math.Min(2000, ttlMs / 6) : 100, // the lease must outlast two polls

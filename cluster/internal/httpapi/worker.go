@@ -33,6 +33,7 @@ type pollRequest struct {
 	Queues    map[string]uint32 `json:"queues"`
 	Slots     uint32            `json:"slots"`
 	Strict    bool              `json:"strict"`
+	Isolate   bool              `json:"isolate"`
 	TTLMS     int64             `json:"ttlMs"`
 	Running   []lease           `json:"running"`
 	WaitMS    int64             `json:"waitMs"`
@@ -99,7 +100,7 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 	}
 	running, held := indexLeases(q.Running)
 	hello := &apiv1.Hello{Session: q.Session, Namespace: q.Namespace, Worker: q.Worker, Version: q.Version, TtlMs: q.TTLMS, Held: held, Nonce: q.nonce(ctx)}
-	hello.Slots, hello.Strict = q.Slots, q.Strict
+	hello.Slots, hello.Strict, hello.Isolate = q.Slots, q.Strict, q.Isolate
 	for _, name := range q.Tasks {
 		hello.Kinds = append(hello.Kinds, &apiv1.TaskKind{Name: name})
 	}

@@ -9,6 +9,7 @@ require_relative "fanfold/connection"
 require_relative "fanfold/messages"
 require_relative "fanfold/client"
 require_relative "fanfold/attempt"
+require_relative "fanfold/prefetch"
 require_relative "fanfold/reporter"
 require_relative "fanfold/worker"
 

@@ -53,6 +53,24 @@ class RailsTest < Minitest::Test
     assert_equal ["File is not a job class", "no"], dead.call.sort
   end
 
+  def test_jobs_do_not_wait_in_a_worker_behind_a_slow_one
+    seen = Queue.new
+    finish = Queue.new
+    handler = ->(n, _) { n == 900 ? finish.pop : seen.push(n).size }
+    ids = client.submit_all(Array.new(1000) { |n| ["count", n, { queue: "short" }] })
+    workers = Array.new(2) { client.worker({ "count" => handler }, queues: ["short"], concurrency: 1) }
+    threads = [Thread.new { workers.first.run }]
+    Timeout.timeout(90) do
+      sleep 0.05 until finish.num_waiting == 1
+      threads << Thread.new { workers.last.run }
+      ids.last(99).each { |id| client.result(id) }
+    end
+    finish << 0
+    workers.each(&:stop)
+    threads.each(&:join)
+    assert_equal [*0..899, *901..999], Array.new(seen.size) { seen.pop }.sort
+  end
+
   def test_errors_have_codes_and_a_bulk_names_what_it_has_stored
     assert_equal "NOT_FOUND", assert_raises(Fanfold::Error) { client.call("GetSchedule", name: "none") }.code
     stored = []

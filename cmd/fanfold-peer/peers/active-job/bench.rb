@@ -7,7 +7,7 @@ require ENV.fetch("ADAPTER")
 ActiveJob::Base.queue_adapter = ENV.fetch("ADAPTER")
 ActiveJob::Base.logger = Logger.new(nil, level: :fatal)
 Sidekiq.logger.level = :fatal if defined?(Sidekiq)
-JOBS = 20_000
+JOBS = 10_000
 
 class BenchJob < ActiveJob::Base
   TIMES = Queue.new

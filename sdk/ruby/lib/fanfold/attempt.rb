@@ -8,7 +8,8 @@ module Fanfold
     def initialize(task, session)
       @task = task
       @session = session
-      @deadline = Fanfold.now + (task["timeoutMs"]&.fdiv(1000) || Float::INFINITY)
+      @received = Fanfold.now
+      @deadline = @received + (task["timeoutMs"]&.fdiv(1000) || Float::INFINITY)
     end
 
     # The session is a secret.
@@ -19,6 +20,9 @@ module Fanfold
     def headers = @task["headers"] || {}
     def lease = @task["lease"]
     def exclusive? = @task["exclusive"] == true
+
+    # How long it has been waiting for a thread.
+    def waiting_for = @received&.then { |time| Fanfold.now - time } || 0
 
     # The idempotency key, which is the same in every attempt.
     def key = @task["key"]
@@ -37,6 +41,7 @@ module Fanfold
     # Calls the handler, and returns the JSON of the report.
     def run(handlers)
       Thread.current.thread_variable_set(:fanfold_attempt, self)
+      @received = nil
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
       %({"lease":"#{lease}","result":#{Messages.document(result)}})

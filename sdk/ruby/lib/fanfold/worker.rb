@@ -3,6 +3,8 @@
 module Fanfold
   # Runs tasks in a pool of threads that all its queues share. Create it with Client#worker.
   class Worker
+    MAX_WAIT = 0.2 # of a prefetched job, in seconds
+
     # Queues are a list in strict order, or a hash of weights. Lease and drain are in seconds.
     def initialize(connection, namespace, handlers, queues: ["default"], concurrency: 5, lease: 15, drain: 25)
       raise Error.new("INVALID", "concurrency must be from 1 to 10,000") unless (1..10_000).cover?(concurrency)
@@ -14,8 +16,12 @@ module Fanfold
       @wait = [2, lease / 6.0].min # the lease must outlast two polls
       strict = !queues.is_a?(Hash)
       @hello = { namespace:, worker: "#{Socket.gethostname}-#{Process.pid}", tasks: @handlers.keys, strict:,
-                 queues: strict ? queues.reverse.zip(1..).to_h : queues, slots: concurrency,
+                 queues: strict ? queues.reverse.zip(1..).to_h : queues, slots: concurrency, isolate: true,
                  ttlMs: Messages.millis(lease), waitMs: Messages.millis(@wait) }
+      # The cluster prefetches only for a queue with slots of its own.
+      @hello.update(queues: @hello[:queues].transform_values { concurrency }, slots: 0, strict: false) if queues.one?
+      @concurrency = concurrency
+      @prefetch = Prefetch.new
       @nonce = { "Idempotency-Key" => SecureRandom.uuid } # a repeated first poll finds its session by it
       @reporter = Reporter.new(connection, namespace)
       @waiting = Queue.new
@@ -33,8 +39,9 @@ module Fanfold
     # Works until it is stopped, and through outages. Handlers may still be running when it returns,
     # and their jobs go to other workers, so the process must then exit.
     def run
-      @hello[:slots].times { background { work } }
+      @concurrency.times { background { work } }
       helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
+      helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
       # Closing releases the jobs that are left. An exclusive one must end with the process first.
       heartbeat(held.any?(&:exclusive?) ? :stopped : :close)
@@ -55,7 +62,7 @@ module Fanfold
 
     def work
       while (attempt = @waiting.pop)
-        @reporter.add(attempt, attempt.run(@handlers))
+        @reporter.add(attempt, @prefetch.measure { attempt.run(@handlers) })
       end
     end
 
@@ -88,11 +95,38 @@ module Fanfold
     def watch
       loop do
         sleep 0.1
+        release_waiting if held.size > @concurrency && held.any? { |attempt| attempt.waiting_for > MAX_WAIT }
         held.each do |attempt|
           attempt.stop(:shutdown) if stopping_for > @drain / 2.0
           # When the lease runs out, other workers may get the jobs. Only exclusive ones must stop.
           attempt.stop(:lost) if attempt.exclusive? && Fanfold.now > @lease_until
         end
+      end
+    end
+
+    def release_waiting
+      @prefetch.pause
+      while (attempt = @waiting.pop(true))
+        @reporter.add(attempt, JSON.generate({ lease: attempt.lease, release: true }))
+      end
+    rescue ThreadError
+      nil # none is left
+    end
+
+    def adapt
+      told = nil
+      loop do
+        sleep 0.1
+        session, slots = wanted = [@session, @prefetch.wanted]
+        next if session.nil? || wanted == told
+
+        told = nil
+        work = { prefetch: [{ queue: @hello[:queues].keys.first, slots: }] }
+        body = JSON.generate({ session:, work:, namespace: @hello[:namespace] })
+        @connection.request("/fanfold.v1.Fanfold/SendWork", body)
+        told = wanted
+      rescue Error
+        sleep 1 # the poll reports it
       end
     end
 
