@@ -186,7 +186,8 @@ func expiry(s *apiv1.ClusterStatusResponse) (all []Check) {
 	}
 	if n := g.GetExpiringTokens(); n > 0 {
 		all = append(all, Check{"tokens", Warn, "A token expires soon",
-			fmt.Sprintf("%s will expire within a week, the first in %s", humanize.Plural(uint64(n), "token"), humanize.Millis(g.GetTokenExpiresMs()-s.GetNowMs())),
+			fmt.Sprintf("%s will expire within a week, the first in %s",
+				humanize.Plural(uint64(n), "token"), humanize.Millis(g.GetTokenExpiresMs()-s.GetNowMs())),
 			"replace those that applications use; fanfold token list shows them"})
 	}
 	return all

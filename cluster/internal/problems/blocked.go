@@ -60,13 +60,17 @@ func (f *Facts) failedCompensations() (all []found) {
 		if delete(counts, d.Workflow); n == 0 {
 			continue
 		}
+		missing, message := i >= len(f.FailedCompensations), wording.Message(d.ErrorType, d.Message)
+		if missing {
+			message = wording.Text(d.Message)
+		}
 		p := &apiv1.Problem{
 			Severe: true, Title: "The compensation of " + strings.TrimSuffix(d.Workflow, ".undo") + " has failed", Job: d.ID.String(),
 			Evidence: fmt.Sprintf("The effects of %s are still in place. The latest error, %s ago: %s",
-				humanize.Plural(n, "job"), f.age(d.FinishedMS), wording.Message(d.ErrorType, d.Message)),
+				humanize.Plural(n, "job"), f.age(d.FinishedMS), message),
 			Advice: "Fix the cause, and then retry the compensation.", Command: f.command("dead", "retry", "--workflow", d.Workflow),
 		}
-		if i >= len(f.FailedCompensations) {
+		if missing {
 			p.Advice, p.Command = "Undo the effects by hand, and then purge the job.", f.command("job", "show", p.Job)
 		}
 		all = append(all, found{p, d.Workflow})

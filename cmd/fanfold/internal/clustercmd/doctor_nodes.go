@@ -51,7 +51,8 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 		return all
 	}
 	identities, foreign := checkIdentities(survey)
-	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)}, checkSafeguards(newest, nodeProbes(survey)))
+	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)},
+		checkSafeguards(newest, nodeProbes(survey)))
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}

@@ -28,7 +28,8 @@ func namespaceStorageCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace, &apiv1.GetNamespaceRequest{Name: args[0], Storage: true})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace,
+				&apiv1.GetNamespaceRequest{Name: args[0], Storage: true})
 			if err != nil {
 				return err
 			}

@@ -57,7 +57,7 @@ func wrap(row string, width int) string {
 	column, wrapped := 0, false
 	for _, piece := range unbreakable.FindAllString(row, -1) {
 		word := strings.TrimLeft(piece, " ")
-		if wrapped && len(piece) > len(word)+2 { // the columns no longer line up
+		if (wrapped || column+utf8.RuneCountInString(piece) > width) && len(piece) > len(word)+2 { // the columns cannot line up
 			piece = "  " + word
 		}
 		if column > 0 && column+utf8.RuneCountInString(piece) > width {
