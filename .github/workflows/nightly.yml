@@ -14,10 +14,28 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 360 # the limit of a hosted runner
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: # each line is a job
+          - full
+          - newest
+          - user
+          - model
+          - shortages
+          - soak
+          - matrix
+          - bugbank
+          - cgo cores arm install
+          - tables mapreduce streaming
+          - python conformance dotnet bullmq openapi peers
+          - proxies dashboard shop
+          - requests queues keys functions
+          - faults restored simulation
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/nightly
+      - run: .ci/nightly ${{ matrix.steps }}

@@ -59,3 +59,17 @@ func TestCI_GeneratorsHaveTheVersionsOfTheLibraries(t *testing.T) {
 		}
 	}
 }
+
+func TestCI_EachNightlyStepIsInOneJob(t *testing.T) {
+	names := func(path, pattern string) (all []string) {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, path), -1) {
+			all = append(all, strings.Fields(m[1])...)
+		}
+		slices.Sort(all)
+		return all
+	}
+	steps, jobs := names("../.ci/nightly", `(?m)^step (\w+) `), names("../.github/workflows/nightly.yml", `(?m)^ +- ([a-z ]+)$`)
+	if len(steps) == 0 || !slices.Equal(steps, jobs) {
+		t.Errorf("the script has the steps %q, and the workflow runs %q", steps, jobs)
+	}
+}
