@@ -45,7 +45,7 @@ const minCommon = 5
 // repeating them.
 const minShared = 3
 
-// commandPages are the pages that say more about a command than its help, which is then left out.
+// commandPages are the pages that say more about a command than its help.
 var commandPages = map[string]string{
 	"fanfold backup":           "../backup.md",
 	"fanfold debug skip":       "../operations.md#skipping-a-log-entry-that-crashes-every-node",
@@ -76,7 +76,7 @@ type referenceWriter struct {
 // flagHelp is a flag as --help shows it.
 type flagHelp struct{ name, syntax, usage string }
 
-// reference renders the help of all commands as one Markdown page.
+// reference renders the synopses and flags of all commands as one Markdown page.
 func reference(root *cobra.Command) string {
 	w := &referenceWriter{common: map[flagHelp]bool{}, describedBy: map[flagHelp]*cobra.Command{}}
 	var common []flagHelp
@@ -116,7 +116,7 @@ func reference(root *cobra.Command) string {
 	}
 	return fmt.Sprintf(`# Command reference
 
-This page lists the commands and their flags. %s also has examples, and
+This page lists the commands and their flags. %s also has descriptions and examples, and
 [Using the command line](cli.md) covers connections, output formats and value syntax. To regenerate
 the page, run %s.
 
@@ -167,8 +167,6 @@ func (w *referenceWriter) writeCommand(cmd *cobra.Command) {
 	}
 	if page := commandPages[cmd.CommandPath()]; page != "" {
 		fmt.Fprintf(w, "See the [full description](%s).\n", page)
-	} else if cmd.Long != "" {
-		fmt.Fprintf(w, "\n%s\n", markdown(cmd.Long))
 	}
 	if len(own)+len(earlier) > 0 {
 		fmt.Fprintf(w, "\n%s", flagList(own))

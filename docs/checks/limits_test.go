@@ -8,7 +8,6 @@ import (
 	"go/token"
 	"go/types"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,21 +24,30 @@ func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 		}
 		return numbers[dir]
 	}
-	for _, line := range strings.Split(read(t, "reference/limits.md"), "\n") {
-		cells := strings.Split(strings.Trim(line, "|"), "|")
-		if len(cells) != 4 || !strings.Contains(cells[3], "`") {
+	constants := map[string][]string{}
+	for line := range strings.Lines(read(t, "checks/testdata/limits.txt")) {
+		item, names, _ := strings.Cut(line, " |")
+		constants[item] = strings.Fields(names)
+	}
+	for line := range strings.Lines(read(t, "reference/limits.md")) {
+		cells := strings.Split(strings.TrimPrefix(line, "| "), " | ")
+		if len(cells) != 3 || cells[0] == "Item" {
 			continue
 		}
-		for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1) {
-			dot := strings.LastIndex(m[1], ".")
-			dir, name := m[1][:dot], m[1][dot+1:]
-			if got, ok := of(dir)[name]; !ok || !slices.Contains(values(t, cells[1]), got) {
-				t.Errorf("%s: the page says %s, and %s is %d (%v)", strings.TrimSpace(cells[0]), strings.TrimSpace(cells[1]), m[1], got, ok)
+		item, limit := cells[0], cells[1]
+		names, ok := constants[item]
+		if delete(constants, item); !ok {
+			t.Errorf("testdata/limits.txt has no line for %q", item)
+		}
+		for _, name := range names {
+			dot := strings.LastIndex(name, ".")
+			if got, ok := of(name[:dot])[name[dot+1:]]; !ok || !slices.Contains(values(t, limit), got) {
+				t.Errorf("%s: the page says %s, and %s is %d (%v)", item, limit, name, got, ok)
 			}
 		}
 	}
-	if len(numbers) == 0 {
-		t.Error("the page names no constants")
+	for item := range constants {
+		t.Errorf("the page has no row for %q", item)
 	}
 }
 

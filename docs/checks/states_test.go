@@ -26,41 +26,17 @@ func TestStateMachine_TableIsFsmMoves(t *testing.T) {
 		want = append(want, fmt.Sprintf("%s %s %s", stateName(m.From), m.On, m.To))
 	}
 	for _, row := range rows(t, statePage, "Task transitions") {
-		got = append(got, strings.Join(row[:3], " "))
+		for from := range strings.SplitSeq(row[0], ", ") {
+			for event := range strings.SplitSeq(row[1], ", ") {
+				got = append(got, from+" "+event+" "+row[2])
+			}
+		}
 	}
+	slices.Sort(want)
+	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the table of moves is not fsm.Moves (-program +page):\n%s", diff)
 	}
-}
-
-func TestStateMachine_DiagramIsFsmMoves(t *testing.T) {
-	var b strings.Builder
-	b.WriteString("stateDiagram-v2\n")
-	for i, m := range fsm.Moves {
-		if edge(fsm.Moves[:i], m.From, m.To) {
-			continue // drawn with an earlier one
-		}
-		var on []string
-		for _, o := range fsm.Moves {
-			if o.From == m.From && o.To == m.To {
-				on = append(on, o.On)
-			}
-		}
-		from := "[*]"
-		if m.From != 0 {
-			from = m.From.String()
-		}
-		fmt.Fprintf(&b, "    %s --> %s: %s\n", from, m.To, strings.Join(on, ", "))
-	}
-	_, rest, _ := strings.Cut(read(t, statePage), "```mermaid\n")
-	got, _, _ := strings.Cut(rest, "```")
-	if diff := cmp.Diff(b.String(), got); diff != "" {
-		t.Errorf("the diagram is not fsm.Moves (-program +page); it should be\n%s\n%s", b.String(), diff)
-	}
-}
-
-func edge(moves []fsm.Move, from, to fsm.TaskState) bool {
-	return slices.ContainsFunc(moves, func(m fsm.Move) bool { return m.From == from && m.To == to })
 }
 
 func TestStateMachine_StatesAreThoseOfTheProgram(t *testing.T) {

@@ -3,7 +3,12 @@
 #
 #   docs/deploy/check.sh [unit] [compose] [kubernetes] [image]        all of them by default
 #
-# docs/internals/testing.md lists the programs that each needs. PORT is the first of three on 127.0.0.1 that are free.
+#   unit        needs Debian's systemd
+#   compose     needs conda-forge's docker-compose
+#   kubernetes  needs conda-forge's etcd, kubernetes-server and kubernetes-client, and openssl
+#   image       needs root, and Debian's buildah and iproute2
+#
+# PORT is the first of three on 127.0.0.1 that are free.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

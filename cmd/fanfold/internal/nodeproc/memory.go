@@ -2,7 +2,7 @@
 // collector, timer slack and huge pages, and its notifications to systemd.
 //
 // These settings affect the whole process. docs/decisions/process-tuning.md has the
-// measurements behind them.
+// reasons for them.
 package nodeproc
 
 import (
