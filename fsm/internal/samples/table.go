@@ -223,4 +223,5 @@ var Table = []Row{
 		Session: 1, Release: id, Workflows: []*fsmpb.Workflow{{Name: "w", Graph: emptyJSON, Options: []byte{0x60, 1}, Example: "0"}},
 	}},
 	{NotModeled: wholeJobs, Golden: &fsmpb.SetSchedule{Name: "s", ByName: true}},
+	{Golden: &fsmpb.FailTask{Session: 1, MaxAttempts: 2}},
 }
