@@ -126,8 +126,3 @@ func (m *Machine) BacklogOffsets() (map[Route]int64, error) {
 	}
 	return offsets, nil
 }
-
-// PeekRequest returns a request of a namespace, or ErrNotFound, and the last applied index.
-func (m *Machine) PeekRequest(namespace string, id [16]byte) (*signals.Request, uint64, error) {
-	return signals.PeekRequest(m.Machine, namespace, id)
-}

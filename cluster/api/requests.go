@@ -82,12 +82,14 @@ func (s *server) awaitReply(ctx context.Context, eng *engine.Engine, q *apiv1.Aw
 }
 
 func (s *server) readReply(namespace string, id [16]byte) (*apiv1.AwaitReplyResponse, error) {
-	r, index, err := s.host.Machine().PeekRequest(namespace, id)
+	v := s.host.Machine().View()
+	defer v.Close()
+	r, err := v.Request(namespace, id)
 	if errors.Is(err, fsm.ErrNotFound) {
 		return nil, convert.Refuse(fsm.CodeNotFound,
 			"there is no request "+convert.FormatRequestID(id)+" in the namespace "+namespace+": an outcome is kept for 24 hours")
 	} else if err != nil {
 		return nil, err
 	}
-	return convert.RequestOutcome(r, index), nil
+	return convert.RequestOutcome(r, v.Index()), nil
 }

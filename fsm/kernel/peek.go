@@ -1,8 +1,6 @@
 package kernel
 
 import (
-	"bytes"
-
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -70,24 +68,4 @@ func (m *Machine) peekCached(ids []record.JobID, withResults bool) (all []txn.Fi
 		}
 	}
 	return all, stored, m.broken
-}
-
-// PeekRecord returns the value of a key, or nil, and the index of the last applied entry. Like Peek,
-// it leaves the write buffer alone. The record must be one that Apply does not keep decoded.
-func (m *Machine) PeekRecord(key []byte) (value []byte, index uint64, err error) {
-	defer record.Catch(&err)
-	if err := m.Readers.Enter(); err != nil {
-		return nil, 0, err
-	}
-	defer m.Readers.Leave()
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	if m.broken != nil {
-		return nil, 0, m.broken
-	}
-	index, _ = m.Applied()
-	if c := m.Writes.Find(key); c != nil {
-		return bytes.Clone(c.Value), index, nil
-	}
-	return m.Disk.Get(key), index, nil
 }

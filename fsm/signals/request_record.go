@@ -4,7 +4,6 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -112,23 +111,8 @@ func prefixUnanswered(id record.JobID) []byte {
 // Request returns a request of a namespace, or ErrNotFound.
 func (v View) Request(namespace string, id record.KeyHash) (q *Request, err error) {
 	defer record.Catch(&err)
-	return requestIn(namespace, v.Disk.Get(keyRequest(id)))
-}
-
-// PeekRequest is View.Request for callers that wait for a reply. A view for each of them would commit
-// the write buffer after every entry. It also returns the index at which it has read.
-func PeekRequest(m *kernel.Machine, namespace string, id record.KeyHash) (q *Request, index uint64, err error) {
-	defer record.Catch(&err)
-	b, index, err := m.PeekRecord(keyRequest(id))
-	if err == nil {
-		q, err = requestIn(namespace, b)
-	}
-	return q, index, err
-}
-
-func requestIn(namespace string, b []byte) (*Request, error) {
-	if b != nil {
-		if q := decodeRequest(b); q.Namespace == namespace {
+	if b := v.Disk.Get(keyRequest(id)); b != nil {
+		if q = decodeRequest(b); q.Namespace == namespace {
 			return q, nil
 		}
 	}
