@@ -32,14 +32,10 @@ import (
 )
 
 func main() {
-	stopOn := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if len(os.Args) > 1 && os.Args[1] == "server" {
-		nodeproc.Reexec()                    // before signal handling starts, because exec would lose a pending signal
-		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
-			stopOn = append(stopOn, syscall.SIGHUP)
-		}
+		nodeproc.Reexec() // before signal handling starts, because exec would lose a pending signal
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), stopOn...)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	go func() {
 		<-ctx.Done()
 		stop() // a second signal ends the process at once

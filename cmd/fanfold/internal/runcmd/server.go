@@ -29,7 +29,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --id ID --data DIR [--api ADDR] [--raft ADDR] [--peers ID=RAFT/API,... | --join API,...]",
 		Short: "Run a cluster node",
-		Long: "Runs a node until SIGTERM, SIGINT or SIGHUP. With --peers, the listed nodes, including this one,\n" +
+		Long: "Runs a node until SIGTERM or SIGINT. With --peers, the listed nodes, including this one,\n" +
 			"bootstrap a cluster together; give all of them the same list. With --join, the node joins a\n" +
 			"running cluster. With neither, it bootstraps a single-node cluster. These flags matter only on\n" +
 			"the first start; after that, membership is read from the data directory.\n\n" +
