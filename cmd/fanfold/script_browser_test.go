@@ -154,21 +154,24 @@ func scriptDrawn(ts *testscript.TestScript, neg bool, args []string) {
 
 // press TEXT: clicks the first visible link or button with that text or label. A step in a graph
 // is labeled "NAME: STATE". Navigation may lose the script's result, so the click is also recorded
-// in sessionStorage.
+// in sessionStorage. If the click loads a page, press waits for it: another click would cancel a
+// form that has not been sent yet.
 func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	text, err := json.Marshal(args[0])
 	ts.Check(err)
 	b.until(ts, "nothing says "+args[0], `(() => {
 		const press = "`+strconv.Itoa(b.calls)+`";
-		if (sessionStorage.getItem("pressed") === press) return "pressed";
+		if (sessionStorage.getItem("pressed") === press) return window.leftBy === press || document.readyState !== "complete" ? "loading" : "pressed";
 		const found = [...document.querySelectorAll("main a, main button, main summary")]
 			.find((e) => e.checkVisibility() && [e.innerText?.trim(), e.ariaLabel, e.querySelector("title")?.textContent].includes(`+string(text)+`));
 		if (found) {
 			sessionStorage.setItem("pressed", press);
+			addEventListener("submit", (e) => { if (!e.defaultPrevented) window.leftBy = press; });
+			navigation.addEventListener("navigate", (e) => { if (!e.destination.sameDocument) window.leftBy = press; });
 			found.dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true }));
 		}
-		return found ? "pressed" : document.querySelector("main").innerText;
+		return found ? "clicked" : document.querySelector("main").innerText;
 	})()`, func(got string) bool { return got == "pressed" })
 }
 
