@@ -218,7 +218,7 @@ func TestEgress_AReceiverThatHangsHoldsNobodyElse(t *testing.T) {
 		}
 		w.untilIn(time.Hour, "each was tried once and has timed out", func() bool {
 			for _, id := range ids {
-				if d := w.delivery(n, id); d.Attempts == 0 || !strings.Contains(d.LastError, "no response within 15s") {
+				if d := w.delivery(n, id); d.Attempts == 0 || !strings.Contains(d.LastError, "no answer within 15s") {
 					return false
 				}
 			}

@@ -282,7 +282,7 @@ func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
 			break
 		}
 		next.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
-			Error:     &apiv1.TaskError{Type: "sdk.Refused", Message: clip("the result was rejected: "+ack.Code+": "+ack.Message, maxErrorMessage)},
+			Error:     &apiv1.TaskError{Type: "sdk.Refused", Message: clip("the result was refused: "+ack.Code+": "+ack.Message, maxErrorMessage)},
 			Permanent: true,
 		}}
 	case *apiv1.Report_Release:

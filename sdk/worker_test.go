@@ -467,7 +467,7 @@ func TestWorker_RefusedResultBecomesAFailure(t *testing.T) {
 		s.ack("OVERLOADED", s.reports(1)...)
 		s.ack("TOO_LARGE", s.reports(1)...) // it comes again with the heartbeat
 		r := s.reports(1)
-		if got, want := describe(r[0]), `1: sdk.Refused "the result was rejected: TOO_LARGE: " permanent`; got != want {
+		if got, want := describe(r[0]), `1: sdk.Refused "the result was refused: TOO_LARGE: " permanent`; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		s.ack("", r...)

@@ -132,7 +132,7 @@ var graphRules = []rule{
 	{"%s is encoded, so that the cluster cannot read it: have a task return the date, and nothing else",
 		"%s is encoded, so the cluster cannot read it: use a task that returns only the time"},
 	{"%s is encoded, so that the cluster cannot decide by it: have a task return what decides, and nothing else",
-		"%s is encoded, so the cluster cannot branch on it: use a task that returns only the condition's value"},
+		"%s is encoded, so the cluster cannot decide by its value: use a task that returns only the condition's value"},
 	{"%s is an object or a list: decide by a string, a number, true or false",
 		"%s is an object or a list: a condition needs a string, a number or a boolean"},
 	{"it is too long to decide by: at most 64 KiB", "it exceeds the limit of 64 KiB for a condition or start time"},

@@ -164,7 +164,7 @@ func TestMapReduce_OnAWorkerThatDoesNotReachTheStoreSaysWhatToDo(t *testing.T) {
 			t.Error(err)
 		}
 	}), nil)
-	if !errors.Is(err, sdk.ErrJobFailed) || !strings.Contains(err.Error(), "set FANFOLD_DATA on all workers to a directory or bucket") {
+	if !errors.Is(err, sdk.ErrJobFailed) || !strings.Contains(err.Error(), "set FANFOLD_DATA, for all workers, to a folder or bucket") {
 		t.Errorf("the job ended with %v", err)
 	}
 }

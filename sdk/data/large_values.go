@@ -97,7 +97,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	name := string(e.Data)
 	hash := name[strings.LastIndexByte(name, '/')+1:]
 	if !strings.HasPrefix(name, largeDir) || strings.Contains(name, "..") {
-		return nil, fmt.Errorf("%.100q is not the location of a stored value", name)
+		return nil, fmt.Errorf("%.100q names no place where a value can be stored", name)
 	}
 	store, err := openStore(e.Key)
 	if err != nil {

@@ -123,7 +123,7 @@ func TestLargeValues_WhatIsStoredComesBackOrNotAtAll(t *testing.T) {
 	}
 	for _, name := range []string{"large/../../x", "jobs/x", ""} {
 		_, err := new(data.LargeValues).Decode(sdk.Encoded{Codec: "store", Key: dir, Data: []byte(name)})
-		if err == nil || !strings.Contains(err.Error(), "not the location") {
+		if err == nil || !strings.Contains(err.Error(), "no place") {
 			t.Errorf("%q gives %v", name, err)
 		}
 	}

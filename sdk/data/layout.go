@@ -41,7 +41,7 @@ func (l Layout) hasCells() bool { return l == AsLines || l == AsCSV || l == AsSp
 
 func (l Layout) check() error {
 	if !l.hasCells() && l != AsJSONLines && format.OutputOf(string(l)) == nil {
-		return fmt.Errorf("%q is not a layout: use AsLines, AsCSV, AsJSONLines or the layout of package data/parquet", string(l))
+		return fmt.Errorf("there is no layout %q: use AsLines, AsCSV, AsJSONLines or the layout of package data/parquet", string(l))
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func escapeFormulas(cells []string) {
 func writeLine(to *bufio.Writer, cells []string) error {
 	for i, cell := range cells {
 		if strings.Contains(cell, "\n") {
-			return errors.New("it contains a line break, and would become two lines: write it AsCSV or AsJSONLines")
+			return errors.New("it has a line ending, and would become two lines: write it AsCSV or AsJSONLines")
 		}
 		if len(cells) > 1 && strings.Contains(cell, "\t") {
 			return fmt.Errorf("column %d has a tab, and would be two columns: write it AsCSV or AsJSONLines", i+1)

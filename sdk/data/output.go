@@ -138,7 +138,7 @@ func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/")
 // begin validates the destination, removes its success marker, and lists the files to write.
 func (o *output) begin(ctx context.Context, t Stored, folder string) ([]partition, error) {
 	if folder == "" {
-		return nil, sdk.Permanent(errors.New("the output directory must not be an empty string"))
+		return nil, sdk.Permanent(errors.New("no folder was given for the output"))
 	}
 	store, err := openStore(folder)
 	if err == nil && (t.ValueType != lineType || compressors[o.layout] == nil) {
@@ -310,7 +310,7 @@ func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, 
 	}
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("%d of %d files in %s are missing or changed: "+
-			"all workers must share this directory, and no other job may write there", len(missing), len(files), folder)
+			"all workers have to share this folder, and no other job may write there", len(missing), len(files), folder)
 	}
 	return files, write(ctx, store, successMarker, nil, true)
 }

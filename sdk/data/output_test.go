@@ -83,7 +83,7 @@ func TestWrite_ThatFailsLeavesNoHalfFileAndNoSignOfSuccess(t *testing.T) {
 	if _, err := table.Write(t.Context(), out, data.AsCSV); err != nil {
 		t.Fatal(err)
 	}
-	for _, bad := range [][3]string{{out, "txt", "contains a line break"}, {out, "xml", "is not a layout"}, {"", "csv", "must not be an empty string"}} {
+	for _, bad := range [][3]string{{out, "txt", "has a line ending"}, {out, "xml", "is no layout"}, {"", "csv", "no folder"}} {
 		if _, err := table.Write(t.Context(), bad[0], data.Layout(bad[1])); err == nil || !strings.Contains(err.Error(), bad[2]) {
 			t.Errorf("%q: %v", bad, err)
 		}
@@ -125,7 +125,7 @@ func TestWritten_ToAFolderThatWorkersDoNotShareFails(t *testing.T) {
 		s.cluster.StartWorker(before("words.csv.end", func() { _ = os.Remove(out + "/part-00000.csv") }), written)
 		job, err := written.Submit(s.Context(), s.client, data.List("a").To(out), sdk.NoRetry())
 		s.must(err)
-		if _, err := job.Await(s.Context()); err == nil || !strings.Contains(err.Error(), "must share this directory") {
+		if _, err := job.Await(s.Context()); err == nil || !strings.Contains(err.Error(), "have to share this folder") {
 			s.Errorf("the job ended with %v", err)
 		}
 	})

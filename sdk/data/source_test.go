@@ -169,13 +169,13 @@ func TestSource_OfWhatIsWrongSaysSo(t *testing.T) {
 		"wide": "PK\x03\x04a\n", "bad.jsonl": "{}\n{\n", "a.csv": "x,y\n1,2\n", "short.gz": gz.String()[:gz.Len()/2],
 	})
 	for want, failed := range map[string]error{
-		"no file matches":                        try(t, data.Lines(dir+"/*.text")),
-		"no file matches " + dir + "/none":       try(t, data.Lines(dir+"/none/*")),
-		"zip archive":                            try(t, data.Lines(dir+"/wide")),
-		dir + "/bad.jsonl, line 2: invalid JSON": try(t, data.JSONLines[sale](dir+"/bad.jsonl")),
-		"no column city, count, price, Note":     try(t, data.CSV[sale](dir+"/a.csv")),
-		": unexpected EOF":                       try(t, data.Lines(dir+"/short.gz")),
-		"the scheme gs:// is not registered":     try(t, data.Lines("gs://bucket/x")),
+		"no file matches":                         try(t, data.Lines(dir+"/*.text")),
+		"no file matches " + dir + "/none":        try(t, data.Lines(dir+"/none/*")),
+		"zip archive":                             try(t, data.Lines(dir+"/wide")),
+		dir + "/bad.jsonl, line 2: invalid JSON":  try(t, data.JSONLines[sale](dir+"/bad.jsonl")),
+		"no column city, count, price, Note":      try(t, data.CSV[sale](dir+"/a.csv")),
+		": unexpected EOF":                        try(t, data.Lines(dir+"/short.gz")),
+		"no package for gs:// is in this program": try(t, data.Lines("gs://bucket/x")),
 	} {
 		if !errors.Is(failed, sdk.ErrJobFailed) || !strings.Contains(failed.Error(), want) {
 			t.Errorf("the error is %v, and does not say %q", failed, want)

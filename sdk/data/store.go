@@ -110,7 +110,7 @@ func openStore(address string) (Store, error) {
 	open := schemes[scheme]
 	schemesMu.Unlock()
 	if open == nil {
-		return nil, fmt.Errorf("the scheme %s:// is not registered: import the package that registers it, such as sdk/data/s3", scheme)
+		return nil, fmt.Errorf("no package for %s:// is in this program: import the one that registers the scheme, such as sdk/data/s3", scheme)
 	}
 	return open(address)
 }

@@ -71,7 +71,7 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 func (w workspace) unreachable(ctx context.Context, err error) error {
 	worker, store := sdk.Info(ctx).Worker, cmp.Or(w.Store, "?")
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && !strings.Contains(w.Store, "://") {
-		return fmt.Errorf("set %s on all workers to a directory or bucket that they share, and submit the job again (a retry keeps its store): "+
+		return fmt.Errorf("set %s, for all workers, to a folder or bucket that they share, and submit the job again (a retry keeps its store): "+
 			"worker %s cannot find this job's data in the store %s: %w", AddressVariable, worker, store, err)
 	}
 	return fmt.Errorf("%w (worker %s, store %s)", err, worker, store)

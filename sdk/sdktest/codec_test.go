@@ -262,7 +262,7 @@ func TestCodec_TheClusterDecidesByWhatItCanRead(t *testing.T) {
 		if job, err = hidden.Submit(t.Context(), client, patient{Name: "ann"}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := job.Await(t.Context()); err == nil || !strings.Contains(err.Error(), "the cluster cannot branch on it") {
+		if _, err := job.Await(t.Context()); err == nil || !strings.Contains(err.Error(), "the cluster cannot decide by its value") {
 			t.Errorf("a value that the cluster cannot read has decided: %v", err)
 		}
 	})

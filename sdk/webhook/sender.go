@@ -59,7 +59,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	res, err := s.http.Do(req)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
-			return Outcome{Error: "no response within " + timeout.String()}
+			return Outcome{Error: "no answer within " + timeout.String()}
 		}
 		return Outcome{Error: err.Error()}
 	}

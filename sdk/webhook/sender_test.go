@@ -48,7 +48,7 @@ func TestSender_Outcomes(t *testing.T) {
 		after  time.Duration
 	}{
 		{"/ok", 200, "", 0}, {"/busy", 429, "answered 429", 2 * time.Minute}, {"/date", 503, "answered 503", time.Hour},
-		{"/moved", 307, "redirects are not followed", 0}, {"/gone", 410, "answered 410 Gone", 0}, {"/hang", 0, "no response within 300ms", 0},
+		{"/moved", 307, "redirects are not followed", 0}, {"/gone", 410, "answered 410 Gone", 0}, {"/hang", 0, "no answer within 300ms", 0},
 	} {
 		out := s.Send(t.Context(), srv.URL+c.path, [][]byte{key}, "msg_1", []byte(`{"type":"t"}`), 300*time.Millisecond)
 		if out.Status != c.status || !strings.Contains(out.Error, c.text) || (c.text == "") != (out.Error == "") ||

@@ -110,7 +110,7 @@ func TestRows_SaysWhatDoesNotFit(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, err := range map[string]error{
-		"not Parquet, or is damaged": once[row](t, cut),
+		"no Parquet file, or a damaged one": once[row](t, cut),
 		"there is no column Customr": once[struct {
 			Customr int
 			Name    string

@@ -56,7 +56,7 @@ func open(file io.ReaderAt, size, from, end int64) (_ data.Rows, err error) {
 	defer recoverFailure(&err)
 	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 	if err != nil {
-		return nil, fmt.Errorf("the file is not Parquet, or is damaged: %w", err)
+		return nil, fmt.Errorf("found no Parquet file, or a damaged one: %w", err)
 	}
 	r := &reader{source: file, file: f, root: schemaOf(f)}
 	var before int64

@@ -53,4 +53,4 @@ def exact_value_of(doc: bytes) -> Any:
     try:
         return _decoder.decode(doc.decode("utf-8", "surrogatepass") or "null")
     except (ValueError, ArithmeticError, RecursionError) as e:
-        raise Invalid(f"the value exceeds the limits of the JSON decoder: {e}") from e
+        raise Invalid(f"the value is more than Python reads: {e}") from e

@@ -77,7 +77,7 @@ def value_of(doc: bytes) -> Any:
     try:
         return json.loads(doc or b"null")
     except (ValueError, RecursionError) as e:  # Python limits nesting and the digits of a number
-        raise Invalid(f"the value exceeds the limits of the JSON decoder: {e}") from e
+        raise Invalid(f"the value is more than Python reads: {e}") from e
 
 
 def base(doc: bytes) -> str:

@@ -197,7 +197,7 @@ class WorkerTest(unittest.TestCase):
             self.client.call("SubmitJobs", {"jobs": [job]})
             with self.assertRaises(JobFailed) as e:
                 self.client.result(job["id"], 20)
-            self.assertIn("exceeds the limits of the JSON decoder", e.exception.message)
+            self.assertIn("more than Python reads", e.exception.message)
 
     def test_a_failure_is_retried_and_a_snooze_counts_nothing(self):
         self.assertEqual(3, self.client.submit(flaky, None).result(20))
