@@ -236,11 +236,16 @@ func large(nemeses []string, seed uint64) []Cell {
 	return cells
 }
 
-// upgraded pairs each workload that older releases support with one upgrade nemesis, round-robin.
+// upgraded pairs each workload that older releases support with one upgrade nemesis: the one that
+// it names, or else the next in turn.
 func upgraded(upgrades []string) (cells []Cell) {
+	turn := 0
 	for _, w := range workload.All() {
-		if !w.Recent {
-			cells = append(cells, cell(w.Name, upgrades[len(cells)%len(upgrades)]))
+		if w.From != "" {
+			cells = append(cells, cell(w.Name, "upgrade-"+w.From))
+		} else if !w.Recent {
+			cells = append(cells, cell(w.Name, upgrades[turn%len(upgrades)]))
+			turn++
 		}
 	}
 	return cells

@@ -64,7 +64,7 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 		return fmt.Errorf("commit %s does not support TLS: omit --secure and the nemeses that need it", from[0])
 	case t.breakable:
 		return fmt.Errorf("commit %s does not support faults inside a node: omit those nemeses", from[0])
-	case t.work.Recent:
+	case t.work.Recent && t.work.From != from[0]:
 		return fmt.Errorf("commit %s lacks features that workload %s needs: choose another workload", from[0], t.work.Name)
 	}
 	t.Note("building the binary of commit %s", from[0])

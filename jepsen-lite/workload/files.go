@@ -50,7 +50,7 @@ func init() {
 		Settle: settleFiles,
 		Check:  checkMapReduce,
 		Weak:   weakFiles,
-		Recent: true,
+		Recent: true, From: "ea29e96",
 	})
 }
 

@@ -79,7 +79,7 @@ func init() {
 		Run:    runFunctions,
 		Settle: settleFunctions,
 		Check:  checkFunctions,
-		Recent: true, OwnOnly: true,
+		Recent: true, From: "ea29e96",
 	})
 }
 
