@@ -10,8 +10,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -237,5 +239,25 @@ func TestReleases_OnlyAnUnbrokenRunIsNoted(t *testing.T) {
 	want := txn.ReleasedTask{Job: fsmtest.JobID("job"), Step: "s0", AtMS: h.Now}
 	if got := h.M.ReleasedTasks(); len(got) != 1 || got[0] != want {
 		t.Errorf("noted %v, want %v", got, want)
+	}
+}
+
+func TestFailTask_RaisesTheLimitOnAttemptsFromVersion7(t *testing.T) {
+	for version, want := range map[uint32]int{meta.Version6: 2, meta.Version7: 4} {
+		h := fsmtest.NewHarness(t)
+		h.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 1, "t"))
+		grants := h.Apply(fsmtest.Submit("j", oneTask(t, "t", dag.Options{Retry: dag.Retry{MaxAttempts: 2}}), `1`)).Grants
+		attempts := 0
+		for ; len(grants) > 0 && attempts < 10; attempts++ {
+			failure := fsmtest.Failure(grants[0], "no", false)
+			failure.GetFailTask().MaxAttempts = 4
+			h.Apply(failure)
+			h.Now += 100_000
+			grants = h.Apply().Grants
+		}
+		if attempts != want || h.State("j") != record.JobFailure {
+			t.Errorf("version %d: %d attempts, want %d; the job is %s", version, attempts, want, h.State("j"))
+		}
+		h.CheckColdReplica()
 	}
 }
