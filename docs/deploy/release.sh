@@ -3,7 +3,8 @@
 #
 #   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
-# The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit. One commit gives the same bytes every time. PLATFORMS chooses systems.
+# The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit.
+# One commit gives the same bytes every time. PLATFORMS chooses systems, and RELEASE_GO=local the installed Go.
 # Needs Go, Python 3.10, Node.js 20 with npm, tar, zip for Windows, and dpkg-deb for the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,6 +13,7 @@ out="$(mkdir -p "${1:-dist}" && cd "${1:-dist}" && pwd)"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 export CGO_ENABLED=0 SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}"
+export GOTOOLCHAIN="${RELEASE_GO:-go1.27.3}" # its nodes are a little faster than those of Go 1.26
 platforms="${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}"
 
 build() { # SYSTEM ARCHITECTURE FILE
