@@ -44,7 +44,7 @@ func TestPython_ThePageRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := python(t, address, "../../docs/examples/python/submit.py").CombinedOutput()
-	if want := "4\n6\nnot needed\nthere is no word\n20\n"; err != nil || string(out) != want {
+	if want := "4\n6\nnot needed\nthere is no word\n20\n"; err != nil || withoutNoWorker(out) != want {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if err := errors.Join(worker.Process.Signal(os.Interrupt), worker.Wait()); err != nil {
@@ -68,9 +68,15 @@ client = Client(token="ff_root\n")
 threading.Thread(target=Worker(client, [double]).run, daemon=True).start()
 print(client.submit(double, 21).result(timeout=60))
 `
-	if out, err := python(t, node(t), "-c", program).CombinedOutput(); err != nil || !bytes.Contains(out, []byte("UNAUTHENTICATED\n42\n")) {
+	if out, err := python(t, node(t), "-c", program).CombinedOutput(); err != nil || !strings.Contains(withoutNoWorker(out), "UNAUTHENTICATED\n42\n") {
 		t.Errorf("%v\n%s", err, out)
 	}
+}
+
+// withoutNoWorker removes the warning that a client logs if it submits before the worker has
+// connected, which is a race in programs that start both.
+func withoutNoWorker(out []byte) string {
+	return regexp.MustCompile(`(?m)^no connected worker runs task .*\n`).ReplaceAllString(string(out), "")
 }
 
 var pythonBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
