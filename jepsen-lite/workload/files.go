@@ -147,7 +147,7 @@ func harmFiles(ctx context.Context, l *Load, harms *atomic.Int64) {
 			return
 		case <-ticker.C:
 		}
-		found, _ := filepath.Glob(filepath.Join(l.Dir, "store", "jobs", "*", "only", "tmp", "run-*"))
+		found, _ := filepath.Glob(filepath.Join(l.Dir, "store", "jobs", "*", "*", "tmp", "run-*"))
 		found = slices.DeleteFunc(found, func(path string) bool { return harmed[filepath.Dir(path)] >= maxHarms })
 		if len(found) == 0 {
 			continue
