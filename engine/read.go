@@ -25,6 +25,11 @@ func (e *Engine) ReadIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
+// VerifyLeader returns nil once a quorum has confirmed this term. This node's state then includes
+// everything that was acknowledged before the call. Unlike ReadIndex, it does not wait for entries
+// in flight, so it works while the followers cannot store them.
+func (e *Engine) VerifyLeader(ctx context.Context) error { return e.log.VerifyLeader(ctx) }
+
 type readRequest struct{ reply chan readReply } // capacity 1
 
 type readReply struct {

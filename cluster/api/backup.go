@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -58,7 +57,7 @@ func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan stru
 	if why == "" && h.ClusterID() == "" {
 		why = "it has not joined a cluster yet"
 	}
-	if why == "" && !leading {
+	if why == "" {
 		if err := b.catchUp(r.Context()); err != nil {
 			why = "it cannot catch up with the leader: " + err.Error()
 		}
@@ -81,15 +80,18 @@ func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan stru
 	return func() { <-places }, true
 }
 
-// catchUpTimeout is how long a follower may take to reach the leader's applied index.
+// catchUpTimeout is how long a node may take to reach the leader's applied index.
 const catchUpTimeout = 10 * time.Second
 
 // catchUp waits until this node has applied everything that was acknowledged before the backup was
-// requested.
+// requested. The leader must confirm its term, because it may have been deposed without knowing.
 func (b *backups) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	leader, err := forward(ctx, b.s, connect.NewRequest(&apiv1.ClusterStatusRequest{}), apiv1connect.FanfoldClient.ClusterStatus)
+	if eng, leading := b.s.host.Leading(); leading {
+		return eng.VerifyLeader(ctx)
+	}
+	leader, err := forward(ctx, b.s, connect.NewRequest(&apiv1.ClusterStatusRequest{}), verifiedStatus)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,18 @@ import (
 
 var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped})
 
+// verifyLeaderHeader makes ClusterStatus fail unless a quorum confirms that the node leads. Nodes
+// before release 0.5 ignore it.
+const verifyLeaderHeader = "Fanfold-Verify-Leader"
+
+// verifiedStatus asks the leader for a status whose applied index covers every acknowledged write.
+func verifiedStatus(
+	leader apiv1connect.FanfoldClient, ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
+) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	req.Header().Set(verifyLeaderHeader, "1")
+	return leader.ClusterStatus(ctx, req)
+}
+
 // ClusterStatus returns this node's view of the cluster. It works without a leader.
 func (s *server) ClusterStatus(
 	ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
@@ -27,6 +39,15 @@ func (s *server) ClusterStatus(
 	}
 	if err := s.authorize(ctx, req.Msg); err != nil {
 		return nil, s.fail(err)
+	}
+	if req.Header().Get(verifyLeaderHeader) != "" {
+		eng, err := s.leaderEngine()
+		if err == nil {
+			err = eng.VerifyLeader(ctx)
+		}
+		if err != nil {
+			return nil, s.fail(err)
+		}
 	}
 	st := s.host.Status()
 	res := &apiv1.ClusterStatusResponse{
