@@ -105,6 +105,10 @@ func (w *world) replay(h History) (d *Difference) {
 		w.explained = 0
 		clear(w.asked)
 		clear(w.lagging)
+		w.failing = map[string]bool{}
+		for _, seen := range r.Jobs {
+			w.failing[seen.Job] = seen.State == "FAILURE"
+		}
 		w.now = r.NowMS
 		w.settle(true)
 		w.fireTimers()

@@ -22,10 +22,11 @@ type world struct {
 	sequence     int                   // orders the waits for signals
 	changed      bool                  // the current scan has changed something
 
-	round, explained   int            // progress: the current round, and the events matched in it
-	choices            map[point]int  // the choices of this replay that differ from the default
-	options            []option       // the alternatives that this replay has passed over
-	asked              map[string]int // choice points of each job so far in this round
+	round, explained   int             // progress: the current round, and the events matched in it
+	choices            map[point]int   // the choices of this replay that differ from the default
+	options            []option        // the alternatives that this replay has passed over
+	asked              map[string]int  // choice points of each job so far in this round
+	failing            map[string]bool // the jobs that have failed by the end of this round
 	flush              bool
 	overdue, postponed map[any]bool // see soon
 	lagging            map[any]bool // postponed after an earlier command of this round
@@ -439,9 +440,12 @@ func (w *world) fire(timersOf func(*job, func(at *int64, fire func()))) (fired b
 				due = append(due, func() { *at = 0; fire() })
 			}
 		}
-		for _, j := range w.jobs {
-			if !j.ended() {
-				timersOf(j, timer)
+		// Every order is allowed. Starting with the jobs that were seen to fail shortens the search.
+		for _, failed := range []bool{true, false} {
+			for _, j := range w.jobs {
+				if !j.ended() && w.failing[j.name] == failed {
+					timersOf(j, timer)
+				}
 			}
 		}
 		if len(due) == 0 {
