@@ -19,7 +19,7 @@ type Log interface {
 	// The log keeps data. Propose must not wait for the disk or the network: the loop calls it.
 	Propose(data []byte, done func(*fsm.Result, error))
 	// VerifyLeader returns nil once a quorum has confirmed this node's leadership in a round that
-	// started after the call.
+	// started after the call. Calls may overlap.
 	VerifyLeader(ctx context.Context) error
 }
 
@@ -145,7 +145,7 @@ type Engine struct {
 	proposed  uint64          // entries proposed in this term
 	settled   uint64          // entries applied in this term
 	doneC     chan outcome    // has room for every entry in flight, so a send never blocks
-	verifiedC chan error      // results of VerifyLeader; capacity 1, as one runs at a time
+	verifiedC chan error      // results of the rounds of ReadIndex; capacity 1, as one runs at a time
 	timer     *time.Timer     // the next liveness check or deadline
 	reliable  <-chan struct{} // the latest result of Config.Calm
 	due       dueTimes
@@ -155,7 +155,7 @@ type Engine struct {
 	meter     rateMeter
 	packer    fsm.Packer      // packs proposed entries
 	dirty     []*Stream       // streams with something new in their outbox
-	verifyCtx context.Context // Run's context, for calls of VerifyLeader
+	verifyCtx context.Context // Run's context, for the rounds of ReadIndex
 }
 
 // New checks the configuration. It starts nothing.

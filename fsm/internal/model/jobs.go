@@ -26,7 +26,7 @@ type world struct {
 	choices            map[point]int   // the choices of this replay that differ from the default
 	options            []option        // the alternatives that this replay has passed over
 	asked              map[string]int  // choice points of each job so far in this round
-	failing            map[string]bool // the jobs that have failed by the end of this round
+	failing            map[string]bool // the jobs that are seen to fail in this round
 	flush              bool
 	overdue, postponed map[any]bool // see soon
 	lagging            map[any]bool // postponed after an earlier command of this round
