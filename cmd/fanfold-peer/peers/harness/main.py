@@ -44,7 +44,7 @@ def parser() -> argparse.ArgumentParser:
 
 def select(names: list[str]) -> list[tuple[System, str]]:
     names = names or list(SYSTEMS)
-    if not any(name.startswith("fanfold") for name in names):
+    if not any(name.partition(":")[0] == "fanfold" for name in names):
         names = ["fanfold", *names]
     selected = []
     for name in names:
