@@ -19,6 +19,10 @@ import (
 // readable. A newer compressor may produce different bytes.
 const packedGolden = "03e42bec0208d2091236f201330a026e7312016e1a016320012a017a3201643a027b7d42030a0131480252016f58026003680370047805800106880107900101113819009c14"
 
+// packMin is the size of the smallest entry that is compressed. It is repeated here because a test
+// file in package entry would make Go compile most of the state machine again for these tests.
+const packMin = 4 << 10
+
 func packedEntry(t *testing.T) (data []byte, cmds []*fsmpb.Command) {
 	for range 100 {
 		cmds = append(cmds, fsmtest.GoldenCommands()[0])
@@ -63,9 +67,9 @@ func TestPacker_PacksWhatPays(t *testing.T) {
 		packed bool
 	}{
 		{"many alike", data, true},
-		{"smaller than a block", data[:entry.PackMin-1], false},
+		{"smaller than a block", data[:packMin-1], false},
 		{"random", random, false},
-		{"after a larger one", data[:entry.PackMin], true},
+		{"after a larger one", data[:packMin], true},
 	}
 	for _, c := range cases {
 		out := p.Pack(c.data)
@@ -80,7 +84,7 @@ func TestPacker_PacksWhatPays(t *testing.T) {
 			continue
 		}
 		p.Pack(random) // must not overwrite the earlier result
-		if back, err := entry.Unpack(out); err != nil || !bytes.Equal(back, c.data) {
+		if back, err := s2.Decode(nil, out[1:]); err != nil || !bytes.Equal(back, c.data) {
 			t.Errorf("%s: %d bytes came back as %d, error %v", c.name, len(c.data), len(back), err)
 		}
 	}

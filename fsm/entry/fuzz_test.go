@@ -29,7 +29,7 @@ func FuzzDecodeEntry(f *testing.F) {
 	timer := hex.EncodeToString(record.KeyTimer(5, 1, record.TaskRef{}))
 	for some := range slices.Chunk(fsmtest.GoldenCommands(), 3) {
 		plain := add(entry.EncodeEntry(1234, some))
-		add(new(entry.Packer).Pack(append(bytes.Clone(plain), bytes.Repeat(plain[1:], entry.PackMin/len(plain[1:]))...)), nil)
+		add(new(entry.Packer).Pack(append(bytes.Clone(plain), bytes.Repeat(plain[1:], packMin/len(plain[1:]))...)), nil)
 		add(entry.WithoutTimer(plain, timer))
 	}
 	// an entry may decompress to 64 MiB
