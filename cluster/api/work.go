@@ -338,10 +338,8 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 // sendAll sends o as one message, or as several if the inputs are large. Acknowledgments go first,
 // because they let the worker free memory.
 func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoing, beat bool) error {
-	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: convert.Acks(o.Acks)}
-	for _, r := range o.Revokes {
-		msg.Revokes = append(msg.Revokes, convert.Revoke(r))
-	}
+	early, late := splitRevokes(o)
+	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: convert.Acks(o.Acks), Revokes: early}
 	machine := w.s.host.Machine()
 	if err := machine.LoadInputs(o.Grants, convert.InlineMax); err != nil {
 		w.s.logger.Error("cannot read the inputs of dispatched tasks", "error", err) // each is retried separately below
@@ -374,10 +372,36 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 			msg, size = new(apiv1.WorkResponse), 0
 		}
 	}
-	if len(msg.Assignments) == 0 && len(msg.Acks) == 0 && len(msg.Revokes) == 0 && !msg.Heartbeat {
+	if len(msg.Assignments) > 0 || len(msg.Acks) > 0 || len(msg.Revokes) > 0 || msg.Heartbeat {
+		if err := send(msg); err != nil {
+			return err
+		}
+	}
+	if len(late) == 0 {
 		return nil
 	}
-	return send(msg)
+	return send(&apiv1.WorkResponse{Revokes: late})
+}
+
+// splitRevokes separates the revocations that precede o's grants from those of the grants
+// themselves, which need a later message. Workers handle the revocations of a message first, to
+// free slots, and ignore those of attempts that they do not have.
+func splitRevokes(o *engine.Outgoing) (early, late []*apiv1.Revoke) {
+	if len(o.Revokes) == 0 {
+		return nil, nil
+	}
+	unsent := make(map[fsm.Fence]bool, len(o.Grants))
+	for _, g := range fsm.EachGrant(o.Grants) {
+		unsent[g.Fence] = true
+	}
+	for _, r := range o.Revokes {
+		if unsent[r.Fence] {
+			late = append(late, convert.Revoke(r))
+		} else {
+			early = append(early, convert.Revoke(r))
+		}
+	}
+	return early, late
 }
 
 // announcementOf extracts the task defaults and isolation setting from a Hello. It returns nil for
