@@ -32,7 +32,7 @@ type workStream = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
 var _ = declare("Work", policy{roles: authz.Work, scope: authz.Namespace})
 
 // Work serves a worker's stream. One goroutine receives, and passes each message of reports to the
-// engine in one call. Another sends everything in the outbox as one message.
+// engine in one call. Another sends everything in the outbox, usually as one message.
 func (s *server) Work(ctx context.Context, stream *workStream) error {
 	return s.fail(s.work(ctx, stream))
 }
@@ -335,8 +335,8 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 	}
 }
 
-// sendAll sends o as one message, or as several if the inputs are large. Acknowledgments go first,
-// because they let the worker free memory.
+// sendAll sends o as one message, or as several if the inputs are large or o revokes its own
+// grants. Acknowledgments go first, because they let the worker free memory.
 func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoing, beat bool) error {
 	early, late := splitRevokes(o)
 	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: convert.Acks(o.Acks), Revokes: early}
