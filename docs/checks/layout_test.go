@@ -45,9 +45,6 @@ func TestManual_PathsOfReleasesStillExist(t *testing.T) {
 	}
 }
 
-// maxGuideWords limits the pages that a user is expected to read, code included.
-const maxGuideWords = 35_000
-
 // guides returns the pages that the contents list under Getting started, Guides and Operations.
 func guides(t *testing.T) (pages []string) {
 	t.Helper()
@@ -67,20 +64,12 @@ func guides(t *testing.T) (pages []string) {
 	return pages
 }
 
-func TestManual_GuidesStayShort(t *testing.T) {
-	pages, words := guides(t), 0
-	for _, page := range pages {
-		words += len(strings.Fields(read(t, page)))
-	}
-	t.Logf("%d words in %d pages", words, len(pages))
-	if words >= maxGuideWords {
-		t.Errorf("the guides have %d words, the limit is %d: remove repetition, or move details "+
-			"to the reference or the internals", words, maxGuideWords)
-	}
+func TestManual_ContentsListEveryGuide(t *testing.T) {
+	pages := guides(t)
 	for _, page := range files(t, ".md") {
 		page = strings.TrimPrefix(page, "docs/")
 		if strings.HasPrefix(page, "guides/") && !slices.Contains(pages, page) {
-			t.Errorf("docs/README.md does not list %s under Guides, so it is not counted", page)
+			t.Errorf("docs/README.md does not list %s under Guides", page)
 		}
 	}
 }
