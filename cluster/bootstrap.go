@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
+	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -148,6 +149,10 @@ func (n *Node) checkBootstrapPeer(address string, theirs *apiv1.ClusterStatusRes
 // this node's ID. The member list in a node's status is no proof of that, because a change in it
 // may still be rolled back.
 func (n *Node) prepareJoin(ctx context.Context, through string) (joined bool, err error) {
+	// The log may deliver years of jobs before the first token, so ask before it starts.
+	if n.askForTokens(ctx, through) == tokenprobe.Exist {
+		n.setMissedTokens(true)
+	}
 	raftAddress := cmp.Or(n.cfg.RaftAdvertise, n.cfg.APIAdvertise)
 	clusterID, err := n.callAddNode(ctx, through, raftAddress, n.cfg.APIAdvertise, emptyNode)
 	if err != nil {

@@ -91,6 +91,9 @@ type Config struct {
 	// IgnoreTokens accepts every API caller. It is for recovering a cluster whose admin tokens are
 	// lost.
 	IgnoreTokens bool
+	// OwnerSecret is a random secret with which the application that embeds this node calls it. This
+	// node accepts it in place of an admin token, and no other does. Default: none.
+	OwnerSecret string
 	// BrowserHosts, if not empty, protects a loopback address from DNS rebinding. A browser that
 	// connects to it directly must use an IP address, localhost, the machine's or the advertised
 	// name, or one of these names.

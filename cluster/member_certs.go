@@ -21,10 +21,15 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 		}
 		i = n.instance.Load()
 	}
-	if len(i.raft.GetConfiguration().Configuration().Servers) == 0 || n.isListed(id) {
-		return nil // a node without a configuration is still joining
+	if n.isListed(id) {
+		return nil
 	}
 	asked := n.otherMembers()
+	if len(i.raft.GetConfiguration().Configuration().Servers) == 0 { // it is still joining
+		if asked = n.seedAddresses(); len(asked) == 0 {
+			return nil // it was restarted without --join, and only the leader's call can let it continue
+		}
+	}
 	heard := make(chan bool, len(asked))
 	for _, address := range asked {
 		go func() {

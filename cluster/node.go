@@ -49,7 +49,9 @@ type Node struct {
 	connections   *capacity.Connections // of the API port
 	streams       *capacity.Streams
 	memory        *capacity.Memory
-	http          *http.Client
+	http          *http.Client // for this node's own calls; adds its token
+	forwarding    *http.Client // for calls on behalf of others; shares the connections of http
+	tokens        tokenNews
 	secure        *transport.TLS // nil: without TLS
 	dialed        transport.Dialed
 	hashes        recentHashes
@@ -184,8 +186,10 @@ func (n *Node) open() error {
 		return err
 	}
 	n.openHistory()
-	n.http = newHTTPClient(n.cfg, n.secure)
-	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
+	n.tokens.missed.Store(n.identity.MissedTokens)
+	n.warnIfIgnoringTokens()
+	n.forwarding = newHTTPClient(n.cfg, n.secure)
+	n.http = &http.Client{Transport: &wire.Bearer{Token: n.ownToken, By: n.forwarding.Transport}}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
 	n.server = n.newServer(api.New(timedHost{n, n.latencies}, n.apiConfig()))
 	n.learnClusterID()
@@ -200,7 +204,7 @@ func (n *Node) apiConfig() api.Config {
 		Logger:       n.logger,
 		Version:      n.cfg.Version,
 		Address:      n.cfg.APIAdvertise,
-		Client:       n.http,
+		Client:       n.forwarding,
 		ProxyGrace:   n.cfg.ProxyGrace,
 		Now:          n.now,
 		Zones:        n.cfg.zones,
@@ -218,6 +222,10 @@ func (n *Node) apiConfig() api.Config {
 		People:       n.cfg.People,
 		Streams:      n.streams,
 		Memory:       n.memory,
+
+		OwnerSecret:     n.cfg.OwnerSecret,
+		MissedTokens:    n.tokens.missed.Load,
+		ConfirmNoTokens: n.confirmNoTokens,
 	}
 }
 
@@ -298,6 +306,8 @@ func (n *Node) Run(ctx context.Context) error {
 	// closes connections whose certificates became invalid
 	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) })
 	back.Go(func() error { return n.pollPeerStatuses(background) })
+	back.Go(func() error { return n.watchTokens(background) })
+	back.Go(func() error { return n.flushPeriodically(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
 	back.Go(func() error { return n.keepBallast(background) })
 	back.Go(func() error { return n.recordHistory(background) })
@@ -362,6 +372,26 @@ func (n *Node) writeBuffered(ctx context.Context) error {
 	}
 }
 
+// flushInterval is how far a node's state can go back when it is killed. The log has the rest, but a
+// node applies that only once it has a leader, and serves stale reads before.
+const flushInterval = time.Minute
+
+// flushPeriodically makes the state durable if nothing else has for flushInterval, until ctx is done.
+func (n *Node) flushPeriodically(ctx context.Context) error {
+	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+		return nil
+	}
+	var due uint64 // the applied index at the previous check
+	for sleep(ctx.Done(), flushInterval/2) {
+		m := n.Machine()
+		if m.Flushed().Index < due && !n.diskLow.Load() {
+			_ = n.replica.Flush() // a failure stops the node
+		}
+		due, _ = m.Applied()
+	}
+	return nil
+}
+
 // Close ends Run, waits for it, flushes the state and releases the data directory. It may be called
 // more than once, and without Run.
 func (n *Node) Close() error {
@@ -384,15 +414,6 @@ func (n *Node) closeAll() error {
 // Machine returns this node's copy of the state. A snapshot from the leader replaces it, so do not
 // keep it beyond one request.
 func (n *Node) Machine() *fsm.Machine { return n.replica.Machine() }
-
-// ownToken returns the token that this node presents to other nodes: the cluster's node secret, or
-// Config.Token until it has that.
-func (n *Node) ownToken() string {
-	if set := n.Machine().Tokens(); set != nil {
-		return set.NodeSecret()
-	}
-	return n.cfg.Token
-}
 
 // Leading returns the engine if this node leads and its state is up to date.
 func (n *Node) Leading() (*engine.Engine, bool) {

@@ -71,11 +71,9 @@ func auditToken(token string) (after fsm.DeedPlace, err error) {
 }
 
 // withAuditEvent logs an audited call, and attaches its audit event to ctx so that the engine
-// records it in the same entry as the change. Other calls usually have no actor, and so pay
-// nothing.
+// records it in the same entry as the change.
 func (s *server) withAuditEvent(ctx context.Context, msg proto.Message) context.Context {
-	a := authz.FromContext(ctx)
-	if a == nil || s.cfg.NoAudit {
+	if s.cfg.NoAudit {
 		return ctx
 	}
 	name := msg.ProtoReflect().Descriptor().FullName()
@@ -83,6 +81,7 @@ func (s *server) withAuditEvent(ctx context.Context, msg proto.Message) context.
 	if !p.audit {
 		return ctx
 	}
+	a := authz.FromContext(ctx)
 	d := &fsmpb.Deed{Who: a.Identity.Name(), Certificate: a.Identity.Certificate, From: a.Identity.From,
 		What: describeRequest(msg.ProtoReflect()),
 		Call: strings.TrimSuffix(strings.TrimPrefix(string(name), protoPackage), "Request")}

@@ -214,7 +214,7 @@ func TestPeople_AProxySignsThemIn(t *testing.T) {
 	try := func() {
 		t.Helper()
 		for _, node := range []*testHost{w.leader, w.follower} {
-			client := w.nodes(node)
+			client := w.nodes()
 			handler := New(node, Config{PagesPath: "/ui/", Pages: buttons, Client: client, People: proxied(t, "ops=operate:eu", "staff=read")})
 			for _, c := range []struct {
 				name, path, from string
@@ -272,7 +272,7 @@ func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
 		r.RemoteAddr = "10.0.0.5:1"
 		r.Header.Set("X-User", "ann")
 		New(node, Config{
-			PagesPath: "/ui/", Pages: approve, Client: w.nodes(node), People: proxied(t, "user:ann=submit"),
+			PagesPath: "/ui/", Pages: approve, Client: w.nodes(), People: proxied(t, "user:ann=submit"),
 		}).ServeHTTP(httptest.NewRecorder(), r)
 		if got := w.result(job); !strings.HasPrefix(got, `{"value":null,"by":"ann"`) {
 			t.Errorf("at %s: the job returns %s", node.id, got)

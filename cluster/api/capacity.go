@@ -94,12 +94,15 @@ func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
 	switch path := r.URL.Path; {
 	case path == apiv1connect.FanfoldWorkProcedure:
 		return workerCaller(r.Header.Get(wire.ResumeHeader) != ""), true
-	case isLeaderStream(path), isReflection(path):
+	case isLeaderStream(path), isReflection(path), s.isLivePage(r):
 		return capacity.Client, true
-	case s.cfg.Pages != nil && strings.HasPrefix(path, s.cfg.PagesPath):
-		return capacity.Client, r.URL.Query().Has("live")
 	}
 	return 0, false
+}
+
+// isLivePage reports whether a request asks for the updates of a page of the dashboard.
+func (s *server) isLivePage(r *http.Request) bool {
+	return s.cfg.Pages != nil && strings.HasPrefix(r.URL.Path, s.cfg.PagesPath) && r.URL.Query().Has("live")
 }
 
 func workerCaller(hasSession bool) capacity.Caller {

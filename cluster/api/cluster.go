@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped})
+var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped, status: true})
 
 // verifyLeaderHeader makes ClusterStatus fail unless a quorum confirms that the node leads. Nodes
 // before release 0.5 ignore it.
@@ -66,7 +66,10 @@ func (s *server) ClusterStatus(
 	}
 	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
 	switch a := authz.FromContext(ctx); {
-	case a != nil && (len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork): // the rest covers all namespaces
+	case a.StatusOnly() && req.Msg.GetWithInternalErrors(): // an empty list would mean that there are none
+		return nil, s.fail(authz.ErrMissedTokens)
+	case a.StatusOnly():
+	case len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork: // the rest covers all namespaces
 	case req.Msg.GetWithInternalErrors():
 		stored, err := s.host.Machine().StoredIncidents() // after Status, so that it covers AppliedIndex
 		if err != nil {

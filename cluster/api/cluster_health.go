@@ -17,7 +17,8 @@ func (s *server) safeguards(st *Status) *apiv1.NodeSafeguards {
 		g.CertificateExpiresMs = st.CertificateExpires.UnixMilli()
 	}
 	set := s.host.Machine().Tokens()
-	if g.Tokens = set != nil && !s.cfg.IgnoreTokens; !g.Tokens {
+	g.Tokens = (set != nil || s.cfg.MissedTokens()) && !s.cfg.IgnoreTokens
+	if !g.Tokens {
 		return g
 	}
 	for _, t := range set.List() {

@@ -47,7 +47,7 @@ func TestForward_AnUploadIsChargedToItsNamespace(t *testing.T) {
 			t.Errorf("a bounded token that says %q is charged to %q", said, got)
 		}
 	}
-	if got := uploadNamespace(nil, "no name"); got != "" {
+	if got := uploadNamespace(new(authz.Actor), "no name"); got != "" {
 		t.Errorf("%q is taken for a namespace", got)
 	}
 }

@@ -107,7 +107,7 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 	for _, write := range writes {
 		f := convert.ParseFence(write.GetFence())
 		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope, version)
-		if refusal == nil && a != nil && a.Role == fsm.RoleBackup && slices.ContainsFunc(write.GetRecords(), hasGraph) {
+		if refusal == nil && a.Role == fsm.RoleBackup && slices.ContainsFunc(write.GetRecords(), hasGraph) {
 			refusal = convert.Refuse(fsm.CodeInvalid, "a worker with the role backup cannot make calls or register compensations")
 		}
 		if refusal == nil && diskFull != nil && write.SizeVT() > smallResult {

@@ -97,7 +97,7 @@ func (s *server) ListNamespaces(
 			}
 			return res, nil
 		})
-	if a := authz.FromContext(ctx); err == nil && a != nil {
+	if a := authz.FromContext(ctx); err == nil {
 		res.Msg.Namespaces = slices.DeleteFunc(res.Msg.Namespaces,
 			func(n *apiv1.Namespace) bool { return !a.Scope.HasNamespace(n.GetName()) })
 	}

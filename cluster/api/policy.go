@@ -26,6 +26,8 @@ type policy struct {
 	// audit records the call in the audit log. Set it for changes that people make, but not for
 	// reads or for routine calls of applications.
 	audit bool
+	// status is authz.Rule.Status.
+	status bool
 	// target finds the namespace, queues and ID that a request names. It is only needed for requests
 	// that defaultTarget does not understand. A nil result leaves the check to the leader.
 	target func(s *server, a *authz.Actor, msg proto.Message) *authz.Target
@@ -34,7 +36,9 @@ type policy struct {
 	queues func(e *affectedQueues, msg proto.Message)
 }
 
-func (p policy) rule() authz.Rule { return authz.Rule{Roles: p.roles, Scope: p.scope, Audit: p.audit} }
+func (p policy) rule() authz.Rule {
+	return authz.Rule{Roles: p.roles, Scope: p.scope, Audit: p.audit, Status: p.status}
+}
 
 const (
 	servicePath  = "/" + apiv1connect.FanfoldName + "/"
@@ -96,11 +100,11 @@ func needsNoToken(r *http.Request, pages string) bool {
 // middleware, because the dashboard calls them directly and because only the decoded message names
 // the target.
 func (s *server) authorize(ctx context.Context, msg proto.Message) error {
-	s.useTypedGraphs(msg) // the checks must see the graphs that will run
-	a := authz.FromContext(ctx)
-	if a == nil {
-		return nil
+	a, denied := s.auth.Caller(ctx)
+	if denied != nil {
+		return denied
 	}
+	s.useTypedGraphs(msg) // the checks must see the graphs that will run
 	p := policyByRequest[msg.ProtoReflect().Descriptor().FullName()]
 	var at *authz.Target
 	if p.scope == authz.Namespace && !a.Unlimited() {
@@ -118,7 +122,7 @@ func (s *server) authorize(ctx context.Context, msg proto.Message) error {
 // authorizeJob rejects a job whose namespace or queues are outside the caller's scope. It may
 // replace the job's graph; see pinQueues.
 func (s *server) authorizeJob(a *authz.Actor, j *apiv1.Job) error {
-	if a == nil || a.Scope.Whole() {
+	if a.Scope.Whole() {
 		return nil
 	}
 	at := &authz.Target{Namespace: convert.NamespaceOrDefault(j.GetNamespace())}

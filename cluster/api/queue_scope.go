@@ -131,7 +131,11 @@ func (e *affectedQueues) addSchedule(name string) {
 	}
 }
 
-func (e *affectedQueues) addSource(name *apiv1.WebhookName) {
+// addWebhook adds the queues of a source. An endpoint receives the events of the whole namespace.
+func (e *affectedQueues) addWebhook(name *apiv1.WebhookName) {
+	if name.GetEndpoint() != "" {
+		e.addAny()
+	}
 	if name.GetSource() == "" {
 		return
 	}

@@ -96,7 +96,10 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			out.Header[name] = values
 		}
 	}
-	authz.MarkForwarded(ctx, out.Header)
+	if err := s.markForwarded(ctx, out.Header); err != nil {
+		rejectWith(connect.NewErrorWriter(), w, r, s.errorInfo(err))
+		return
+	}
 	res, err := s.peers.http.Do(out)
 	if err != nil {
 		relayFailed(w, r, "the node at "+address+" is unreachable; try again")

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"log/slog"
 	"math"
 	"net/http"
@@ -34,8 +35,8 @@ const readMax = 16 << 20
 // Config configures the API server.
 type Config struct {
 	Logger *slog.Logger // default: discard
-	// Client forwards calls to other nodes. It must support HTTP/2 without TLS. Default: a pooled
-	// client.
+	// Client forwards calls to other nodes. It must support HTTP/2 without TLS, and must not add a
+	// token of its own. Default: a pooled client.
 	Client *http.Client
 	// Address is this node's advertised API address. Calls to any other count as proxied.
 	Address string
@@ -77,6 +78,14 @@ type Config struct {
 	NoAudit bool
 	// IgnoreTokens accepts calls without a token even if the cluster has tokens.
 	IgnoreTokens bool
+	// OwnerSecret is cluster.Config.OwnerSecret.
+	OwnerSecret string
+	// MissedTokens reports whether another node has shown that the cluster has tokens, which this
+	// node's state lacks. Default: never.
+	MissedTokens func() bool
+	// ConfirmNoTokens reports whether the leader has confirmed, since this node started, that the
+	// cluster has no tokens. It may ask the leader. Default: always.
+	ConfirmNoTokens func(context.Context) bool
 	// BrowserHosts is cluster.Config.BrowserHosts.
 	BrowserHosts []string
 }
@@ -93,6 +102,7 @@ type server struct {
 	workers workerCache
 	finder  *find.Finder
 	jobs    *jobindex.Index
+	auth    *authz.Authenticator
 
 	backupMS atomic.Int64 // when it last served a backup
 }
@@ -123,6 +133,12 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.Zones == nil {
 		cfg.Zones = zones.Newest
 	}
+	if cfg.MissedTokens == nil {
+		cfg.MissedTokens = func() bool { return false }
+	}
+	if cfg.ConfirmNoTokens == nil {
+		cfg.ConfirmNoTokens = func(context.Context) bool { return true }
+	}
 	s := &server{
 		host:   h,
 		cfg:    cfg,
@@ -133,6 +149,7 @@ func New(h Host, cfg Config) http.Handler {
 		finder: find.New(func() *fsm.View { return h.Machine().View() }),
 		jobs:   jobindex.New(h.Machine),
 	}
+	s.auth = s.authenticator()
 	json := plainjson.Codecs()
 	path, handler := apiv1connect.NewFanfoldHandler(s,
 		connect.WithCodec(reqlimit.Proto(wire.Codec{})),
@@ -178,7 +195,8 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return reqlimit.WithDeadline(s.withBrowserHosts(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(s.withCapacity(mux))))), isStream)
+	authenticated := s.rejectRemovedNodes(s.auth.Wrap(s.withCapacity(mux)))
+	return reqlimit.WithDeadline(s.withBrowserHosts(s.ownClusterOnly(authenticated)), isStream)
 }
 
 func (s *server) authenticator() *authz.Authenticator {
@@ -188,14 +206,17 @@ func (s *server) authenticator() *authz.Authenticator {
 		People:       s.cfg.People,
 		PagesPath:    pages,
 		IgnoreTokens: s.cfg.IgnoreTokens,
+		OwnerSecret:  s.cfg.OwnerSecret,
 		Now:          s.cfg.Now,
+		MissedTokens: s.cfg.MissedTokens,
 		Public:       func(r *http.Request) bool { return needsNoToken(r, pages) },
-		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) },
+		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) || s.isLivePage(r) },
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },
 		Certificate:  func(r *http.Request) string { return callerOf(r).Name },
 		IsNode:       isNodeCall,
-		Reject: func(w http.ResponseWriter, r *http.Request, code, message string) {
-			rejectRequest(errors, w, r, code, message)
+		IsRemoved:    s.isRemoved,
+		Reject: func(w http.ResponseWriter, r *http.Request, why *fsm.Refusal) {
+			rejectWith(errors, w, r, s.errorInfo(why))
 		},
 	}
 }

@@ -83,9 +83,8 @@ func (s *server) checkSignalValues(c *fsmpb.SendSignal, values ...[]byte) error 
 
 // fillSignalDefaults sets the sender of a signal, and null as its default value.
 func fillSignalDefaults(ctx context.Context, c *fsmpb.SendSignal) {
-	if a := authz.FromContext(ctx); a != nil { // the authenticated name overrides the claimed one
-		c.By = cmp.Or(a.Identity.Name(), a.Identity.Certificate, c.By)
-	}
+	who := authz.FromContext(ctx).Identity
+	c.By = cmp.Or(who.Name(), who.Certificate, c.By) // the authenticated name overrides the claimed one
 	if len(c.Value) == 0 {
 		c.Value = []byte("null")
 	}
@@ -146,9 +145,8 @@ func (s *server) CreateLink(
 			c := &fsmpb.CreateLink{Namespace: namespace, Job: id[:], Name: q.GetName(), Sha256: q.GetSha256(),
 				Person: q.GetPerson(), Asks: q.GetAsks(),
 				UntilMs: s.cfg.Now().UnixMilli() + cmp.Or(q.GetWithinMs(), linkTTLDefault.Milliseconds())}
-			if a := authz.FromContext(ctx); a != nil {
-				c.By = cmp.Or(a.Identity.Name(), a.Identity.Certificate)
-			}
+			who := authz.FromContext(ctx).Identity
+			c.By = cmp.Or(who.Name(), who.Certificate)
 			var values [][]byte
 			for _, a := range q.GetAnswers() {
 				value := a.GetValue()

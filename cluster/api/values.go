@@ -56,7 +56,7 @@ func (s *server) PutChunk(
 // the one that the caller names or, if it is outside the token's scope, the first one in the scope.
 // It returns "" for none.
 func uploadNamespace(a *authz.Actor, named string) string {
-	if a != nil && len(a.Scope.Namespaces) > 0 && !a.Scope.HasNamespace(named) {
+	if len(a.Scope.Namespaces) > 0 && !a.Scope.HasNamespace(named) {
 		return a.Scope.Namespaces[0]
 	}
 	if _, err := convert.ParseNamespace(named); err != nil {
@@ -87,7 +87,9 @@ func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueReques
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
 	req := connect.NewRequest(q)
-	authz.MarkForwarded(ctx, req.Header())
+	if err := s.markForwarded(ctx, req.Header()); err != nil {
+		return err
+	}
 	stream, err := s.peers.client(leader).ReadValue(call, req)
 	if err != nil {
 		return s.forwardFailed(ctx, leader, err)
@@ -209,7 +211,7 @@ func (b backend) CopyValue(ctx context.Context, q *apiv1.ReadValueRequest, w io.
 
 // Caller identifies who has sent a request: its token, or else its host.
 func (b backend) Caller(r *http.Request) string {
-	if a := authz.FromContext(r.Context()); a != nil && a.Identity.Token != "" {
+	if a := authz.FromContext(r.Context()); a.Identity.Token != "" {
 		return "token " + a.Identity.Token
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)

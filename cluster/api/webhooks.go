@@ -54,7 +54,7 @@ func setWebhookTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Targe
 // source that sends signals can reach any job.
 func setWebhookQueues(e *affectedQueues, msg proto.Message) {
 	q := msg.(*apiv1.SetWebhookRequest)
-	e.addSource(q.GetName())
+	e.addWebhook(q.GetName())
 	e.addBatch(q.GetSource().GetOptions().GetBatch())
 	if q.GetSource().GetSignal() != "" {
 		e.addAny()
@@ -166,7 +166,7 @@ func (s *server) ChangeWebhook(
 
 // webhookQueues adds the queues of the stored source that a request names.
 func webhookQueues(e *affectedQueues, msg proto.Message) {
-	e.addSource(msg.(*apiv1.ChangeWebhookRequest).GetName())
+	e.addWebhook(msg.(*apiv1.ChangeWebhookRequest).GetName())
 }
 
 var _ = declare("ListWebhooks", policy{roles: authz.Read, scope: authz.Namespace})

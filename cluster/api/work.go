@@ -155,7 +155,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 // namespace, queues and tasks, and 0 otherwise.
 func (s *server) resumableSession(ctx context.Context, eng *engine.Engine, key uint64) uint64 {
 	session, a := eng.SessionOf(key), authz.FromContext(ctx)
-	if session == 0 || a == nil || a.Unlimited() {
+	if session == 0 || a.Unlimited() {
 		return session
 	}
 	v := s.host.Machine().View()

@@ -17,10 +17,11 @@ func (s *server) withCaller(ctx context.Context, c *fsmpb.Announce) *fsmpb.Annou
 		return c
 	}
 	c = cmp.Or(c, new(fsmpb.Announce))
-	var who authz.Identity
-	if a := authz.FromContext(ctx); a != nil {
-		who, c.Scoped, c.Scope = a.Identity, a.ScopedToQueues(), a.Scope.Queues
-	} else if conn := connectionOf(ctx); conn != nil {
+	a := authz.FromContext(ctx)
+	c.Scoped = a.ScopedToQueues()
+	c.Scope = a.Scope.Queues
+	who := a.Identity
+	if conn := connectionOf(ctx); conn != nil && who.From == "" { // a caller that needs no token has no name yet
 		who = authz.Identity{Certificate: callerOf(conn.r).Name, From: conn.r.RemoteAddr}
 	}
 	if !s.cfg.NoAudit {

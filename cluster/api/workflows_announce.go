@@ -112,7 +112,7 @@ func (a *announcement) check(v *fsm.View, given *apiv1.Workflow, room uint64) (w
 	switch {
 	case !dag.ValidName(w.Name):
 		return nil, errors.New("the name is invalid")
-	case a.actor != nil && a.actor.Role == fsm.RoleBackup:
+	case a.actor.Role == fsm.RoleBackup:
 		return nil, errors.New("the role backup cannot announce it")
 	case !given.GetTask():
 		if err := a.setGraph(w, given); err != nil {

@@ -185,18 +185,13 @@ func (w *serverWorld) lead() {
 	})
 }
 
-// nodes returns the client with which a node calls others.
-func (w *serverWorld) nodes(h *testHost) *http.Client {
-	return &http.Client{Transport: &wire.Bearer{By: &http.Transport{Protocols: unencryptedHTTP2()}, Token: func() string {
-		if set := h.m.Tokens(); set != nil {
-			return set.NodeSecret()
-		}
-		return ""
-	}}}
+// nodes returns the client with which a node forwards calls.
+func (w *serverWorld) nodes() *http.Client {
+	return &http.Client{Transport: &http.Transport{Protocols: unencryptedHTTP2()}}
 }
 
 func (w *serverWorld) serve(serving context.Context, h *testHost) apiv1connect.FanfoldClient {
-	others := w.nodes(h)
+	others := w.nodes()
 	srv := httptest.NewUnstartedServer(New(h, Config{Client: others}))
 	srv.Config.Protocols = unencryptedHTTP2()
 	srv.Config.Protocols.SetHTTP1(true)

@@ -34,6 +34,9 @@ type Identity struct {
 	// has listened itself. The checksum omits them too.
 	ListenedRaft string `json:"listened_raft,omitempty"`
 	ListenedAPI  string `json:"listened_api,omitempty"`
+	// MissedTokens says that the cluster has tokens which this node's state lacks. The checksum omits
+	// it too.
+	MissedTokens bool   `json:"missed_tokens,omitempty"`
 	Sum          uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
 }
 

@@ -124,7 +124,11 @@ func (r *Replica) applyConfiguration(l *raft.Log) error {
 	if l.Type != raft.LogConfiguration {
 		return fmt.Errorf("cluster: log entry %d has type %v", l.Index, l.Type)
 	}
-	return r.write("store the configuration", func(m *fsm.Machine) error { return m.SetConfiguration(l.Index, l.Term, l.Data) })
+	store := func(m *fsm.Machine) error { return m.SetConfiguration(l.Index, l.Term, l.Data) }
+	if err := r.write("store the configuration", store); err != nil {
+		return err
+	}
+	return r.Flush() // it may revoke a node's certificate; see afterTokenChange
 }
 
 // Snapshot copies nothing, because the state is the snapshot. Persist flushes it.
@@ -145,7 +149,7 @@ func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 		return fmt.Errorf("cluster: a snapshot for %T", to)
 	}
 	k.local = true
-	if err := s.replica.flush(); err != nil {
+	if err := s.replica.Flush(); err != nil {
 		return err
 	}
 	// After a success, Raft would replace the installed snapshot's index with this older one.
@@ -157,7 +161,8 @@ func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 
 func (s *localSnapshot) Release() {}
 
-func (r *Replica) flush() error {
+// Flush makes everything that was applied durable. A failure stops the process.
+func (r *Replica) Flush() error {
 	return r.write("flush the state", func(m *fsm.Machine) error {
 		_, err := m.Flush()
 		return err
@@ -182,11 +187,15 @@ func (r *Replica) applyCommands(logs []*raft.Log, responses []any) error {
 	}
 	r.applying.Store(&logs)
 	defer r.applying.Store(nil)
+	tokens := r.Machine().Tokens()
 	var results []*fsm.Result
 	err := r.write("apply to the state", func(m *fsm.Machine) (err error) {
 		results, err = m.Apply(entries)
 		return err
 	})
+	if err == nil && r.Machine().Tokens() != tokens {
+		err = r.afterTokenChange()
+	}
 	if err != nil {
 		return err
 	}
@@ -197,6 +206,17 @@ func (r *Replica) applyCommands(logs []*raft.Log, responses []any) error {
 		r.AfterApply()
 	}
 	return nil
+}
+
+// afterTokenChange makes a change of the tokens durable before it is acknowledged. A node that
+// restarts serves the state of its last flush until it has a leader, and would otherwise accept a
+// revoked token again, or require none.
+func (r *Replica) afterTokenChange() error {
+	if r.Machine().Tokens() == nil {
+		r.logger.Warn("AUTHENTICATION IS OFF: the last token was revoked, so every caller is an admin; " +
+			"create a token with `fanfold token create NAME --role admin`")
+	}
+	return r.Flush()
 }
 
 // write runs do to change the state. An error or a panic stops the process and prevents all later

@@ -1,10 +1,9 @@
 package authz
 
 import (
-	"context"
+	"crypto/subtle"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/people"
@@ -19,8 +18,12 @@ type Authenticator struct {
 	People       *people.People // single sign-on for the dashboard
 	PagesPath    string         // the dashboard's path
 	IgnoreTokens bool           // accept callers without a token even if the cluster has tokens
+	OwnerSecret  string         // admits the application that embeds the node; "" if there is none
 	Now          func() time.Time
 
+	// MissedTokens reports whether another node has shown that the cluster has tokens. It matters only
+	// while this node's state has none.
+	MissedTokens func() bool
 	// Public reports whether a request needs no authentication.
 	Public func(*http.Request) bool
 	// Stream reports whether a request can stay open indefinitely.
@@ -31,8 +34,10 @@ type Authenticator struct {
 	Certificate func(*http.Request) string
 	// IsNode reports whether a request comes from another node of the cluster.
 	IsNode func(r *http.Request, hasNodeSecret bool) bool
+	// IsRemoved reports whether a node was removed from the cluster.
+	IsRemoved func(id string) bool
 	// Reject writes an error response in the protocol of the request.
-	Reject func(w http.ResponseWriter, r *http.Request, code, message string)
+	Reject func(w http.ResponseWriter, r *http.Request, why *fsm.Refusal)
 }
 
 // Node is what an Authenticator needs from its node; see api.Host.
@@ -40,141 +45,165 @@ type Node interface {
 	Machine() *fsm.Machine
 	Leading() (*engine.Engine, bool)
 	LeaderAPI() (address string, known bool)
+	Unready() string
 }
 
-// recheckInterval is how often the token of a long-running call is validated again.
-const recheckInterval = 5 * time.Second
+// request is an HTTP request that is being authenticated.
+type request struct {
+	*http.Request
+	w      http.ResponseWriter
+	rule   Rule
+	secret string // the token that it presents, or ""
+}
 
-// A follower waits up to tokenWait for an unknown token to be replicated, and checks every
-// TokenPollInterval.
-const (
-	tokenWait         = 2 * time.Second
-	TokenPollInterval = 20 * time.Millisecond
-)
+// admission is the result of authentication. The zero value means that a response has been written.
+type admission struct {
+	actor *Actor
+	// valid reports whether the caller would still be admitted. It is nil if that cannot change
+	// during the request.
+	valid func() bool
+}
 
 // Wrap returns a handler that authenticates each request, checks its role, and passes it to next
-// with its Actor in the context. A token is required once the cluster has any.
+// with its Actor in the context. Only public paths reach next without one.
 func (s *Authenticator) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.Public(r) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		set := s.tokens()
-		secret := secretOf(r)
-		rule := s.RuleOf(r)
-		required := set != nil && !s.IgnoreTokens
-		node := s.IsNode(r, set != nil && set.IsNode(secret))
-		if header := r.Header.Get(OnBehalfHeader); header != "" && !s.isPage(r) && (node || !required && r.TLS == nil) {
-			by, ok := parseOnBehalf(header, set)
-			if !ok {
-				s.Reject(w, r, CodeUnauthenticated, "the token was revoked")
-				return
-			}
-			next.ServeHTTP(w, by.attachTo(r))
+		q := request{Request: r, w: w, rule: s.RuleOf(r), secret: secretOf(r)}
+		in := s.authenticate(q)
+		if in.actor == nil {
 			return
 		}
-		noRole := ""
-		if !node && s.People != nil && s.isPage(r) {
-			served, problem := s.People.Serve(w, r, strings.TrimPrefix(r.URL.Path, s.PagesPath))
-			if problem != nil {
-				s.askToSignIn(w, r, http.StatusForbidden, problem.Error())
-			}
-			if served || problem != nil {
-				return
-			}
-			by, name := s.user(r)
-			if by != nil {
-				next.ServeHTTP(w, by.attachTo(r))
-				return
-			}
-			if name != "" {
-				noRole = name + " has no role in this cluster. An administrator can assign one with --people-roles."
-			}
-			required = true // with single sign-on, the dashboard always requires authentication
-		}
-		if node || !required {
-			by := s.identityOf(r)
-			if set == nil {
-				by.secret = secret
-			}
-			if rule.Audit || by.secret != "" || r.Method == http.MethodPost && s.isPage(r) {
-				r = (&Actor{Identity: by}).attachTo(r)
-			}
-			if node || s.IgnoreTokens || !s.Stream(r) {
-				next.ServeHTTP(w, r)
-			} else { // the first token ends the stream, and its caller is checked when it reconnects
-				s.serveWhileValid(next, w, r, func() bool { return s.tokens() == nil })
-			}
+		if denied := in.actor.Check(q.rule, nil); denied != nil {
+			s.Reject(w, r, denied)
 			return
 		}
-		if s.PagesPath != "" && r.URL.Path == s.PagesPath+signInPage {
-			s.signIn(w, r, set)
+		r = in.actor.attachTo(r)
+		if in.valid == nil {
+			next.ServeHTTP(w, r)
 			return
 		}
-		token, ok := s.findToken(r.Context(), secret)
-		by := s.identityOf(r).withToken(token)
-		denied := by.Check(rule, nil)
-		switch {
-		case !ok && r.Method == http.MethodGet && s.isPage(r):
-			s.askToSignIn(w, r, http.StatusUnauthorized, noRole)
-		case !ok && secret == "":
-			s.Reject(w, r, CodeUnauthenticated,
-				"authentication required: pass a token with --token, FANFOLD_TOKEN or a context; an admin can create one "+
-					"with `fanfold token create`")
-		case !ok && s.mayLackTokens():
-			s.Reject(w, r, "NO_LEADER", "this node does not know the token, and has no leader to tell it about new ones: try again, or use another node")
-		case !ok:
-			s.Reject(w, r, CodeUnauthenticated,
-				"the token is invalid, revoked or expired: create a new one with `fanfold token create`")
-		case denied != nil:
-			s.Reject(w, r, string(denied.Code), denied.Message)
-		default:
-			s.serveWhileValid(next, w, by.attachTo(r), func() bool {
-				now := s.tokens()
-				if now == nil {
-					return true
-				}
-				t, ok := now.Find(secret, s.Now().UnixMilli())
-				return ok && t.Name == token.Name && t.CreatedMS == token.CreatedMS
-			})
-		}
+		serveWhileValid(next, w, r, in.valid)
 	})
 }
 
-// findToken looks up a token by its secret. A follower may not have applied a new token yet, or may
-// have just started, so it waits a moment. Only the leader rejects an unknown token at once.
-func (s *Authenticator) findToken(ctx context.Context, secret string) (token fsm.Token, ok bool) {
-	deadline := time.NewTimer(tokenWait)
-	defer deadline.Stop()
-	for {
-		set := s.tokens()
-		if set == nil || secret == "" {
-			return token, false
-		}
-		if token, ok = set.Find(secret, s.Now().UnixMilli()); ok {
-			return token, true
-		}
-		if _, leading := s.Node.Leading(); leading {
-			return token, false
-		}
-		select {
-		case <-ctx.Done():
-			return token, false
-		case <-deadline.C:
-			return token, false
-		case <-time.After(TokenPollInterval):
-		}
+// authenticate finds the caller of a request.
+func (s *Authenticator) authenticate(q request) admission {
+	if s.isOwner(q.secret) {
+		return s.withoutToken(q, exempt)
 	}
+	set, known := s.awaitTokens(q)
+	node := s.IsNode(q.Request, isNodeSecret(set, q.secret))
+	forwarded := q.Header.Get(ForwardedHeader) != ""
+	switch {
+	case node && !forwarded:
+		return s.withoutToken(q, exempt)
+	case !known && !s.IgnoreTokens:
+		return admission{actor: &Actor{basis: statusOnly}}
+	case s.People != nil && s.isPage(q.Request):
+		return s.bySingleSignOn(q, set)
+	case forwarded && !s.isPage(q.Request):
+		return s.fromNode(q, set, node)
+	}
+	return s.fromClient(q, set)
 }
 
-// mayLackTokens reports whether this node may have missed the creation of a token.
-func (s *Authenticator) mayLackTokens() bool {
-	if _, leading := s.Node.Leading(); leading {
-		return false
+// fromClient authenticates a request that no other node has checked.
+func (s *Authenticator) fromClient(q request, set *fsm.Tokens) admission {
+	switch {
+	case s.IgnoreTokens:
+		return s.withoutToken(q, exempt)
+	case set == nil:
+		return s.withoutToken(q, unchecked)
 	}
-	_, known := s.Node.LeaderAPI()
-	return !known
+	return s.byToken(q, set, s.identityOf(q.Request), "")
+}
+
+// withoutToken admits a caller on a basis that needs no token. The caller is named only where the
+// audit log may need it. Elsewhere a certificate's name would replace the sender that an application
+// gives in a signal.
+func (s *Authenticator) withoutToken(q request, on basis) admission {
+	var who Identity
+	passesOn := q.secret != "" && !s.isOwner(q.secret) && s.tokens() == nil
+	named := q.rule.Audit || passesOn || q.Method == http.MethodPost && s.isPage(q.Request)
+	if named {
+		who = s.identityOf(q.Request)
+	}
+	if s.IsNode(q.Request, false) {
+		who.Node = s.Certificate(q.Request)
+	}
+	if on == unchecked && !named && who.Node == "" {
+		return s.untilFirstToken(q, anyone)
+	}
+	actor := &Actor{Identity: who, basis: on}
+	if passesOn {
+		actor.secret = q.secret
+	}
+	if on == unchecked {
+		return s.untilFirstToken(q, actor)
+	}
+	return admission{actor: actor}
+}
+
+// untilFirstToken admits an unchecked actor. The first token ends its stream, and it is checked
+// when it reconnects.
+func (s *Authenticator) untilFirstToken(q request, actor *Actor) admission {
+	if !s.Stream(q.Request) {
+		return admission{actor: actor}
+	}
+	return admission{actor: actor, valid: s.hasNoTokens}
+}
+
+// byToken admits the holder of a token. problem is shown above the sign-in form, if that is needed.
+func (s *Authenticator) byToken(q request, set *fsm.Tokens, who Identity, problem string) admission {
+	if s.PagesPath != "" && q.URL.Path == s.PagesPath+signInPage {
+		s.signIn(q.w, q.Request, set)
+		return admission{}
+	}
+	token, ok := s.findToken(q.Context(), q.secret)
+	switch {
+	case ok:
+		actor := who.withToken(token)
+		return admission{actor: actor, valid: func() bool { return s.stillHolds(actor) }}
+	case q.Method == http.MethodGet && s.isPage(q.Request):
+		s.askToSignIn(q.w, q.Request, http.StatusUnauthorized, problem)
+		return admission{}
+	case q.secret == "":
+		return s.reject(q, CodeUnauthenticated, "authentication required: pass a token with --token, FANFOLD_TOKEN "+
+			"or a context; an admin can create one with `fanfold token create`")
+	case s.mayLackTokens():
+		return s.reject(q, codeNoLeader, "this node does not know the token, and has no leader to tell it about "+
+			"new ones: try again, or use another node")
+	}
+	return s.reject(q, CodeUnauthenticated,
+		"the token is invalid, revoked or expired: create a new one with `fanfold token create`")
+}
+
+// bySingleSignOn authenticates a request for a page. With single sign-on, the dashboard always
+// requires authentication, and a user who has not signed in is asked for a token.
+func (s *Authenticator) bySingleSignOn(q request, set *fsm.Tokens) admission {
+	served, problem := s.People.Serve(q.w, q.Request, strings.TrimPrefix(q.URL.Path, s.PagesPath))
+	if problem != nil {
+		s.askToSignIn(q.w, q.Request, http.StatusForbidden, problem.Error())
+	}
+	if served || problem != nil {
+		return admission{}
+	}
+	actor, name := s.user(q.Request)
+	if actor != nil {
+		return admission{actor: actor, valid: func() bool {
+			now, _ := s.user(q.Request)
+			return now != nil
+		}}
+	}
+	noRole := ""
+	if name != "" {
+		noRole = name + " has no role in this cluster. An administrator can assign one with --people-roles."
+	}
+	return s.byToken(q, set, s.identityOf(q.Request), noRole)
 }
 
 // user returns the dashboard user who has signed in. by is nil if nobody has, or if the user with
@@ -191,48 +220,17 @@ func (s *Authenticator) user(r *http.Request) (by *Actor, name string) {
 	return s.identityOf(r).signedIn(who, rule), who.Name
 }
 
+func (s *Authenticator) reject(q request, code fsm.Code, message string) admission {
+	s.Reject(q.w, q.Request, &fsm.Refusal{Code: code, Message: message})
+	return admission{}
+}
+
+func (s *Authenticator) isOwner(secret string) bool {
+	return s.OwnerSecret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(s.OwnerSecret)) == 1
+}
+
 func (s *Authenticator) isPage(r *http.Request) bool {
 	return s.PagesPath != "" && strings.HasPrefix(r.URL.Path, s.PagesPath)
-}
-
-// tokens returns the cluster's tokens as this node knows them, or nil if there are none.
-func (s *Authenticator) tokens() *fsm.Tokens {
-	if m := s.Node.Machine(); m != nil {
-		return m.Tokens()
-	}
-	return nil
-}
-
-// serveWhileValid serves a request, and cancels it when its token stops being valid. Worker streams
-// can last for days.
-func (s *Authenticator) serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, valid func() bool) {
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	var mu sync.Mutex // guards over and timer, and keeps check from using w after the call
-	over := false
-	var timer *time.Timer
-	check := func() {
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case over:
-		case valid():
-			timer.Reset(recheckInterval)
-		default:
-			cancel()
-			_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0))
-		}
-	}
-	mu.Lock()
-	timer = time.AfterFunc(recheckInterval, check)
-	mu.Unlock()
-	defer func() {
-		mu.Lock()
-		defer mu.Unlock()
-		over = true
-		timer.Stop()
-	}()
-	next.ServeHTTP(w, r.WithContext(ctx))
 }
 
 // secretOf returns the token of a request: a bearer token from an application, or a cookie from a

@@ -1,7 +1,6 @@
 package authz
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 
@@ -11,6 +10,11 @@ import (
 // ForwardedHeader marks a call that a follower has forwarded. A call is forwarded only once, so
 // that it cannot loop between two nodes that each take the other for the leader.
 const ForwardedHeader = "X-Fanfold-Forwarded"
+
+// forwardedUnchecked is the value of ForwardedHeader with which a node says that it has not checked
+// the caller, and that the token in the request, if any, is the caller's. Releases before 0.6 always
+// send "1", and accept any value.
+const forwardedUnchecked = "unchecked"
 
 // OnBehalfHeader carries the Identity of a forwarded call. The leader authorizes and audits the
 // call as that caller.
@@ -22,34 +26,96 @@ func (who Identity) String() string {
 	return string(text)
 }
 
-// parseOnBehalf decodes OnBehalfHeader. ok is false if the header is malformed or its token no
-// longer exists.
-func parseOnBehalf(header string, set *fsm.Tokens) (a *Actor, ok bool) {
-	var who Identity
-	if json.Unmarshal([]byte(header), &who) != nil {
-		return nil, false
+// MarkForwarded adds the headers that tell another node that a request is forwarded, and on whose
+// behalf. It reports whether this node vouches for the caller, by adding the node secret.
+func (s *Authenticator) MarkForwarded(a *Actor, h http.Header) (vouches bool) {
+	if a != anyone {
+		h.Set(OnBehalfHeader, a.Identity.String())
 	}
-	if who.Person != "" {
-		return who.person(), true
+	if set := s.tokens(); set != nil && (a.basis == byRole || a.basis == exempt) {
+		h.Set(ForwardedHeader, "1")
+		h.Set("Authorization", "Bearer "+set.NodeSecret())
+		return true
 	}
-	if who.Token == "" {
-		return &Actor{Identity: who}, true
+	h.Set(ForwardedHeader, forwardedUnchecked)
+	if a.secret != "" {
+		h.Set("Authorization", "Bearer "+a.secret)
 	}
-	if set == nil { // the last token was revoked, so authentication is off
-		return &Actor{Identity: who}, true
-	}
-	token, ok := set.Named(who.Token)
-	return who.withToken(token), ok
+	return false
 }
 
-// MarkForwarded adds the headers that tell another node that a request is forwarded, and on whose
-// behalf.
-func MarkForwarded(ctx context.Context, h http.Header) {
-	h.Set(ForwardedHeader, "1")
-	if a := FromContext(ctx); a != nil {
-		h.Set(OnBehalfHeader, a.Identity.String())
-		if a.Identity.secret != "" {
-			h.Set("Authorization", "Bearer "+a.Identity.secret)
+// fromNode authenticates a request that is marked as forwarded. node reports whether its sender has
+// proved to be a node.
+//
+// A certificate proves only that. To vouch for a caller, the sender must also present the node
+// secret, which it has exactly if it holds the tokens. All releases with tokens send it.
+func (s *Authenticator) fromNode(q request, set *fsm.Tokens, node bool) admission {
+	required := set != nil && !s.IgnoreTokens
+	marked := q.Header.Get(ForwardedHeader) == forwardedUnchecked
+	vouched := node && isNodeSecret(set, q.secret) && !marked
+	// Without TLS and tokens, nothing tells a node from a client, and nothing needs to.
+	trusted := node || !required && q.TLS == nil
+	if !trusted && !required {
+		return s.fromClient(q, set)
+	}
+	who := s.identityOf(q.Request)
+	if trusted {
+		var ok bool
+		if who, ok = onBehalfOf(q.Request); !ok {
+			return s.reject(q, CodeUnauthenticated, "the forwarded call has a malformed caller")
 		}
 	}
+	switch {
+	case s.isRemovedNode(who, vouched):
+		return s.reject(q, CodeUnauthenticated, "client certificate rejected: its node was removed from the cluster")
+	case !required || vouched:
+		return s.asIdentity(q, who, set)
+	case !marked && q.secret != "":
+		// This is an outdated node secret, or any token from an older node. Such a node sends its own
+		// FANFOLD_TOKEN in place of the caller's while it lacks the tokens.
+		s.Reject(q.w, q.Request, errSenderBehind)
+		return admission{}
+	}
+	return s.byToken(q, set, Identity{Certificate: who.Certificate, From: who.From}, "")
+}
+
+var errSenderBehind = &fsm.Refusal{
+	Code: codeNoLeader, RetryAfterMS: retryMS,
+	Message: "the node that forwarded this call does not have the cluster's current tokens: " +
+		"try again, or use another node",
+}
+
+// onBehalfOf decodes OnBehalfHeader. Nodes omit it for a caller that has no name.
+func onBehalfOf(r *http.Request) (who Identity, ok bool) {
+	header := r.Header.Get(OnBehalfHeader)
+	return who, header == "" || json.Unmarshal([]byte(header), &who) == nil
+}
+
+// isRemovedNode reports whether a forwarded call comes from the certificate of a removed node. Its
+// sender may have missed the removal.
+func (s *Authenticator) isRemovedNode(who Identity, vouched bool) bool {
+	if who.Node != "" {
+		return s.IsRemoved(who.Node)
+	}
+	// An older node does not say that a certificate is a node's, but no other needs no token.
+	return vouched && who.Name() == "" && who.Certificate != "" && s.IsRemoved(who.Certificate)
+}
+
+// asIdentity admits the caller that another node has named. The sender may have missed a
+// revocation, so the token is looked up again.
+func (s *Authenticator) asIdentity(q request, who Identity, set *fsm.Tokens) admission {
+	switch {
+	case who.Person != "":
+		return admission{actor: who.person()}
+	case set == nil && !s.IgnoreTokens:
+		return s.untilFirstToken(q, &Actor{Identity: who, basis: unchecked})
+	case set == nil || who.Token == "":
+		return admission{actor: &Actor{Identity: who, basis: exempt}}
+	}
+	token, ok := s.tokenOf(who, set)
+	if !ok {
+		return s.reject(q, CodeUnauthenticated, "the token was revoked or has expired")
+	}
+	actor := who.withToken(token)
+	return admission{actor: actor, valid: func() bool { return s.stillHolds(actor) }}
 }

@@ -24,7 +24,8 @@ func (r Roles) Has(role fsm.Role) bool { return r&(1<<role) != 0 }
 type Scope uint8
 
 const (
-	// Cluster calls affect every namespace. Tokens that are scoped to namespaces are rejected.
+	// Cluster calls affect the whole cluster or a whole namespace. Tokens that are scoped to
+	// namespaces are rejected. Those that are scoped to queues may only read.
 	Cluster Scope = iota
 	// Namespace calls affect the namespace that their request names.
 	Namespace
@@ -39,4 +40,11 @@ type Rule struct {
 	Roles Roles
 	Scope Scope
 	Audit bool // the call is recorded in the audit log
+	// Status marks the call for a node's status. The leader polls it while the node joins, so a node
+	// must answer it before it can check tokens.
+	Status bool
 }
+
+// changesCluster reports whether the call changes the whole cluster or a whole namespace. All such
+// changes are audited, and no read of that scope is.
+func (p Rule) changesCluster() bool { return p.Scope == Cluster && p.Audit }
