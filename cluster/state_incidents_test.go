@@ -93,6 +93,7 @@ func TestDamage_ANodeThatLacksARecordStopsAndAcknowledgesNothing(t *testing.T) {
 				healthy := w.others(damaged, ids...)
 				w.until("it is back", func() bool { return damaged.Unready() == "" })
 				if c.leads {
+					time.Sleep(2 * w.calls) // virtual: a heartbeat to its former process times out, and the next arrives
 					if err := leader.TransferLeadership(w.ctx, bad); err != nil {
 						t.Fatal(err)
 					}

@@ -86,7 +86,7 @@ func (s *server) withAuditEvent(ctx context.Context, msg proto.Message) context.
 		What: describeRequest(msg.ProtoReflect()),
 		Call: strings.TrimSuffix(strings.TrimPrefix(string(name), protoPackage), "Request")}
 	if p.scope == authz.Namespace {
-		d.Namespace = s.targetOf(nil, msg, p).Namespace
+		d.Namespace = s.targetOf(new(authz.Actor), msg, p).Namespace // without a scope, the request is only read
 	}
 	s.logger.Info("audit event", "call", d.Call, "who", d.Who, "certificate", d.Certificate, "from", d.From,
 		"namespace", d.Namespace, "what", d.What)

@@ -327,3 +327,38 @@ func TestTokens_TheFirstEndsTheStreamsWithoutOne(t *testing.T) {
 		t.Error("the stream has stayed open")
 	}
 }
+
+// A handler that loses the request's context must fail, and not act as an admin.
+func TestAuthorize_ACallWithoutACallerIsRejected(t *testing.T) {
+	w := newServerWorld(t)
+	var api apiv1connect.FanfoldHandler
+	New(w.leader, Config{PagesPath: "/ui/", Pages: func(h apiv1connect.FanfoldHandler) http.Handler {
+		api = h
+		return http.NotFoundHandler()
+	}})
+	_, err := api.ListTokens(t.Context(), connect.NewRequest(&apiv1.ListTokensRequest{}))
+	wantCode(t, err, authz.CodeUnauthenticated)
+}
+
+func TestAuthenticate_TheOwnerSecretCountsOnlyOnItsNode(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	for _, c := range []struct {
+		owner, presented string
+		want             int
+	}{
+		{owner: "mine", presented: "mine", want: http.StatusOK},
+		{owner: "mine", presented: "other", want: http.StatusUnauthorized},
+		{owner: "mine", presented: "", want: http.StatusUnauthorized},
+		{owner: "", presented: "", want: http.StatusUnauthorized},
+	} {
+		r := httptest.NewRequest(http.MethodPost, apiv1connect.FanfoldListTokensProcedure, strings.NewReader("{}"))
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Authorization", "Bearer "+c.presented)
+		answer := httptest.NewRecorder()
+		New(w.leader, Config{OwnerSecret: c.owner}).ServeHTTP(answer, r)
+		if answer.Code != c.want {
+			t.Errorf("%+v: %d %s", c, answer.Code, answer.Body)
+		}
+	}
+}

@@ -34,6 +34,9 @@ func (s *server) ExplainTask(
 	if err == nil || req.Header().Get(authz.ForwardedHeader) != "" || ctx.Err() != nil || !noQuorum(err) {
 		return res, err
 	}
+	if denied := s.authorize(ctx, req.Msg); denied != nil { // a caller that cannot be checked gets NO_LEADER too
+		return nil, s.fail(denied)
+	}
 	stale, viewErr := withView(s, req.Msg, explainTask)
 	var refusal *fsm.Refusal
 	switch {

@@ -133,6 +133,27 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			t.Errorf("%s, which can reach any queue: %q", methodOf(q), code)
 		}
 	}
+	w.tokens("mail", fsm.RoleOperate, nil, []string{"mail"})
+	w.tokens("unscoped", fsm.RoleOperate, nil, nil)
+	endpoint := &apiv1.WebhookName{Kind: &apiv1.WebhookName_Endpoint{Endpoint: "events"}}
+	for _, q := range []proto.Message{
+		&apiv1.SetNamespaceRequest{Name: "eu"}, &apiv1.DeleteNamespaceRequest{Name: "eu"},
+		&apiv1.PurgeRepliesRequest{Namespace: "eu"}, &apiv1.SetBudgetRequest{}, &apiv1.TransferLeadershipRequest{},
+		&apiv1.SetWebhookRequest{Name: endpoint}, &apiv1.ChangeWebhookRequest{Name: endpoint, Change: "delete"},
+	} {
+		covered = append(covered, methodOf(q))
+		for _, token := range []string{"mail", "unscoped"} {
+			code := callCode(t, clientAs(w.follower.url, token), methodOf(q), q)
+			if (code == authz.CodeForbidden) != (token == "mail") {
+				t.Errorf("%s, which affects all queues, by %s: %q", methodOf(q), token, code)
+			}
+		}
+	}
+	for _, q := range []proto.Message{&apiv1.GetBudgetRequest{}, &apiv1.HashStateRequest{}} {
+		if code := callCode(t, clientAs(w.leader.url, "mail"), methodOf(q), q); code != "" {
+			t.Errorf("%s, which only reads the whole cluster: %q", methodOf(q), code)
+		}
+	}
 	for path, p := range policyByPath {
 		name := strings.TrimPrefix(path, servicePath)
 		changes := p.roles.Has(fsm.RoleOperate) && !p.roles.Has(fsm.RoleRead)

@@ -124,11 +124,22 @@ func (r *Replica) applyConfiguration(l *raft.Log) error {
 	if l.Type != raft.LogConfiguration {
 		return fmt.Errorf("cluster: log entry %d has type %v", l.Index, l.Type)
 	}
+	_, before := r.Machine().Configuration()
 	store := func(m *fsm.Machine) error { return m.SetConfiguration(l.Index, l.Term, l.Data) }
 	if err := r.write("store the configuration", store); err != nil {
 		return err
 	}
-	return r.Flush() // it may revoke a node's certificate; see afterTokenChange
+	if memberCount(l.Data) < memberCount(before) {
+		return r.Flush() // a removal revokes the node's certificate; see afterTokenChange
+	}
+	return nil
+}
+
+func memberCount(configuration []byte) int {
+	if len(configuration) == 0 {
+		return 0
+	}
+	return len(raft.DecodeConfiguration(configuration).Servers)
 }
 
 // Snapshot copies nothing, because the state is the snapshot. Persist flushes it.
