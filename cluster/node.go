@@ -148,7 +148,7 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func (n *Node) open() error {
-	lock, err := datadir.Lock(n.cfg.FS, n.cfg.DataDir)
+	lock, err := n.cfg.lockDataDir()
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (n *Node) openLogs() error {
 }
 
 func (n *Node) openState() error {
-	dir, err := datadir.OpenStateDir(n.cfg.FS, n.cfg.stateDir())
+	dir, err := n.openStateDir()
 	if err != nil {
 		return err
 	}

@@ -90,8 +90,10 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {
 		return done, err
 	}
-	if names, err := os.ReadDir(f.DataDir); err == nil && len(names) > 0 {
+	if names, err := os.ReadDir(filepath.Clean(f.DataDir)); len(names) > 0 {
 		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", f.DataDir)
+	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return done, err
 	}
 	lock, err := datadir.Lock(vfs.Default, dirOf(f.Peers[0]))
 	if err != nil {
@@ -100,9 +102,11 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	defer func() {
 		err = errors.Join(err, lock.Close())
 		if err != nil {
-			names, _ := os.ReadDir(f.DataDir)
-			for _, name := range names {
-				err = errors.Join(err, os.RemoveAll(filepath.Join(f.DataDir, name.Name())))
+			for _, p := range f.Peers {
+				err = errors.Join(err, removeMember(dirOf(p)))
+				if dirOf(p) != f.DataDir {
+					_ = os.Remove(dirOf(p)) // fails if it has other files
+				}
 			}
 		}
 	}()
@@ -134,6 +138,16 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 		}
 	}
 	return done, nil
+}
+
+// removeMember deletes what a failed restore has created in dir. A restore can take long, and other
+// files may have been put there meanwhile.
+func removeMember(dir string) (err error) {
+	identity := datadir.IdentityFile
+	for _, name := range []string{identity, identity + durable.TemporarySuffix, "raft", "state", datadir.LockFile} {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	return err
 }
 
 // buildState builds the state that all members start with. w is the position at which their logs

@@ -12,14 +12,20 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
-const lockFile = "LOCK"
+// LockFile is the empty file that a running node keeps locked.
+const LockFile = "LOCK"
 
 // Lock creates the data directory if necessary, and locks it against other processes.
 func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	if err := durable.MakeDir(fs, dir); err != nil {
 		return nil, err
 	}
-	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
+	path := fs.PathJoin(dir, LockFile)
+	// Locking truncates the file, and a node never writes to it.
+	if info, err := fs.Stat(path); err == nil && (info.IsDir() || info.Size() > 0) {
+		return nil, &ForeignError{Path: path}
+	}
+	lock, err := fs.Lock(path)
 	if _, unopened := errors.AsType[*os.PathError](err); unopened {
 		return nil, fmt.Errorf("cluster: lock the data directory: %w", err)
 	} else if err != nil {
@@ -30,7 +36,7 @@ func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 
 // LockToRead is like Lock, but creates nothing, and works in a directory that cannot be written.
 func LockToRead(dir string) (io.Closer, error) {
-	path := filepath.Join(dir, lockFile)
+	path := filepath.Join(dir, LockFile)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		return io.NopCloser(nil), nil // a running node would have created it
 	}

@@ -17,8 +17,8 @@ import (
 //	CURRENT     one line: the directory in use, the index at which it was installed (0 = never), a checksum
 //	000001/     Pebble's files
 //
-// A snapshot from the leader is built in the next directory (000002), and becomes the state by an
-// atomic rename over CURRENT. A crash therefore leaves either the complete old state or the
+// A snapshot from the leader is built in the next free directory (000002), and becomes the state
+// by an atomic rename over CURRENT. A crash therefore leaves either the complete old state or the
 // complete new one.
 type StateDir struct {
 	FS   vfs.FS
@@ -40,10 +40,17 @@ func (c Current) sum() uint32 {
 	return crc32.Checksum(fmt.Appendf(nil, "%d %d", c.Number, c.Installed), castagnoli)
 }
 
-// Name returns the name of the directory in use.
-func (c Current) Name() string { return fmt.Sprintf("%06d", c.Number) }
+// line returns the content of CURRENT.
+func (c Current) line() []byte {
+	return fmt.Appendf(nil, "%s %d %08x\n", c.Name(), c.Installed, c.sum())
+}
 
-// OpenStateDir creates the directory if it is missing, and removes the leftovers of a crash.
+// Name returns the name of the directory in use.
+func (c Current) Name() string { return stateName(c.Number) }
+
+func stateName(number uint64) string { return fmt.Sprintf("%06d", number) }
+
+// OpenStateDir creates the directory and CURRENT if they are missing. It deletes nothing.
 func OpenStateDir(fs vfs.FS, path string) (*StateDir, error) {
 	d := &StateDir{FS: fs, Path: path}
 	if err := durable.MakeDir(fs, path); err != nil {
@@ -53,24 +60,13 @@ func OpenStateDir(fs vfs.FS, path string) (*StateDir, error) {
 	if err != nil {
 		return nil, err
 	}
-	if current.Number == 0 {
-		current.Number = 1
-		if err := d.SetCurrent(current); err != nil {
-			return nil, err
-		}
+	if current.Number != 0 {
+		return d, nil
 	}
-	names, err := fs.List(path)
-	if err != nil {
+	if current.Number, err = d.firstNumber(); err != nil {
 		return nil, err
 	}
-	for _, name := range names {
-		if name != CurrentFile && name != current.Name() {
-			if err := fs.RemoveAll(fs.PathJoin(path, name)); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return d, nil
+	return d, d.SetCurrent(current)
 }
 
 // Join returns the path of a file in the directory.
@@ -107,7 +103,7 @@ func (d *StateDir) SetCurrent(to Current) error {
 
 // PrepareCurrent is the first half of SetCurrent. If it fails, nothing has changed.
 func (d *StateDir) PrepareCurrent(to Current) error {
-	return durable.WriteTemporary(d.FS, d.Path, CurrentFile, fmt.Appendf(nil, "%s %d %08x\n", to.Name(), to.Installed, to.sum()))
+	return durable.WriteTemporary(d.FS, d.Path, CurrentFile, to.line())
 }
 
 // CommitCurrent is the second half of SetCurrent.

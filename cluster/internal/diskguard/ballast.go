@@ -3,11 +3,14 @@ package diskguard
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
 const (
@@ -20,7 +23,10 @@ const (
 // GrowBallast extends the ballast in dir toward size, by at most room bytes. It never shrinks it.
 func GrowBallast(dir string, size, room uint64) (err error) {
 	path, have := filepath.Join(dir, BallastFile), uint64(0)
-	if info, err := os.Stat(path); err == nil {
+	if info, err := os.Lstat(path); err == nil {
+		if !info.Mode().IsRegular() { // a link would make it append to somebody else's file
+			return fmt.Errorf("%s is not a regular file: move it away", path)
+		}
 		have = uint64(info.Size())
 	}
 	more := int64(min(size-min(size, have), room))
@@ -42,8 +48,8 @@ func GrowBallast(dir string, size, room uint64) (err error) {
 // RemoveBallast deletes the ballast in dir, if there is one, and returns its size.
 func RemoveBallast(fs vfs.FS, dir string) (size uint64, err error) {
 	path := fs.PathJoin(dir, BallastFile)
-	info, err := fs.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
+	info, err := durable.Lstat(fs, path)
+	if errors.Is(err, os.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 		return 0, nil
 	} else if err != nil {
 		return 0, err

@@ -22,6 +22,15 @@ func Corruptf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
+// Lstat is like fs.Stat, but does not follow a symbolic link. A node writes no links, and package
+// vfs cannot detect them.
+func Lstat(fs vfs.FS, path string) (os.FileInfo, error) {
+	if vfs.Root(fs) == vfs.Default {
+		return os.Lstat(path)
+	}
+	return fs.Stat(path)
+}
+
 // ReadFile reads a small file.
 func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
@@ -31,6 +40,9 @@ func ReadFile(fs vfs.FS, path string) ([]byte, error) {
 	defer f.Close()
 	return io.ReadAll(f)
 }
+
+// TemporarySuffix ends the name under which a file is written before it is complete.
+const TemporarySuffix = ".tmp"
 
 // WriteFile replaces dir/name atomically and durably.
 func WriteFile(fs vfs.FS, dir, name string, content []byte) error {
@@ -42,7 +54,7 @@ func WriteFile(fs vfs.FS, dir, name string, content []byte) error {
 
 // WriteTemporary is the first half of WriteFile. It does not change dir/name.
 func WriteTemporary(fs vfs.FS, dir, name string, content []byte) error {
-	f, err := fs.Create(fs.PathJoin(dir, name+".tmp"), vfs.WriteCategoryUnspecified)
+	f, err := fs.Create(fs.PathJoin(dir, name+TemporarySuffix), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -52,7 +64,7 @@ func WriteTemporary(fs vfs.FS, dir, name string, content []byte) error {
 
 // CommitTemporary replaces dir/name with the file from WriteTemporary.
 func CommitTemporary(fs vfs.FS, dir, name string) error {
-	if err := fs.Rename(fs.PathJoin(dir, name+".tmp"), fs.PathJoin(dir, name)); err != nil {
+	if err := fs.Rename(fs.PathJoin(dir, name+TemporarySuffix), fs.PathJoin(dir, name)); err != nil {
 		return err
 	}
 	return SyncDir(fs, dir)

@@ -97,7 +97,7 @@ func createBolt(path string, options bbolt.Options) error {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	unfinished := path + ".tmp"
+	unfinished := path + durable.TemporarySuffix
 	if err := os.Remove(unfinished); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -32,8 +32,8 @@ func (r *Replica) Receive(from io.Reader, index, term uint64) (*Received, error)
 	if err != nil {
 		return nil, err
 	}
-	s := &Received{replica: r, before: before, after: datadir.Current{Number: before.Number + 1, Installed: index}}
-	if err = r.dir.FS.RemoveAll(s.path()); err == nil {
+	s := &Received{replica: r, before: before, after: datadir.Current{Installed: index}}
+	if s.after.Number, err = r.dir.Next(before.Number, r.logger); err == nil {
 		s.machine, s.Witness, err = fsm.Restore(r.disk, s.path(), from, r.options)
 	}
 	if err == nil {
@@ -64,7 +64,7 @@ func (s *Received) Activate() error {
 	old := r.current
 	r.current = next
 	r.mu.Unlock()
-	r.retire(old, r.dir.Join(s.before.Name()))
+	r.retire(old, s.before.Number)
 	r.logger.Info("the leader's state is installed", "index", s.Index, "term", s.Term)
 	return nil
 }
@@ -74,7 +74,7 @@ func (s *Received) Discard() {
 	if s == nil || s.machine == nil {
 		return
 	}
-	if err := errors.Join(s.machine.Close(), s.replica.dir.FS.RemoveAll(s.path())); err != nil {
+	if err := errors.Join(s.machine.Close(), s.replica.dir.Remove(s.after.Number, s.replica.logger)); err != nil {
 		s.replica.logger.Warn("cannot remove the received state; will retry at the next start", "error", err)
 	}
 	s.machine = nil
@@ -92,7 +92,7 @@ func (r *Replica) verify(next *fsm.Machine, w fsm.Witness, index, term uint64) e
 
 // retire closes and removes a replaced machine after RetireAfter, or sooner if the next one is
 // replaced or the replica is closed.
-func (r *Replica) retire(old *fsm.Machine, path string) {
+func (r *Replica) retire(old *fsm.Machine, number uint64) {
 	close(r.replaced)
 	next := make(chan struct{})
 	r.replaced = next
@@ -102,7 +102,7 @@ func (r *Replica) retire(old *fsm.Machine, path string) {
 		case <-next:
 		case <-r.closing:
 		}
-		if err := errors.Join(old.Close(), r.dir.FS.RemoveAll(path)); err != nil {
+		if err := errors.Join(old.Close(), r.dir.Remove(number, r.logger)); err != nil {
 			r.logger.Warn("cannot remove the replaced state; will retry at the next start", "error", err)
 		}
 	})

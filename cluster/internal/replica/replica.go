@@ -68,7 +68,7 @@ func Open(dir *datadir.StateDir, options fsm.Options, logger *slog.Logger, watch
 	if err != nil {
 		return nil, err
 	}
-	disk := watch.WatchFS(dir.FS, exit.StateStore)
+	disk := watch.WatchFS(dir.StoreFS(), exit.StateStore)
 	machine, err := fsm.Open(disk, dir.Join(current.Name()), options)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,100 @@
+package logstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+)
+
+// walFile matches the names that package wal writes.
+var walFile = regexp.MustCompile(`^(synced|[0-9a-f]{16}\.wal)$`)
+
+// FindForeign examines a raft directory that is not known to be a node's. It returns the path of
+// something that Open would overwrite or adopt although no node wrote it, or "".
+//
+// Other programs that use hashicorp/raft have files with the same names and keys. Only a node
+// stores checksums of its votes, and it creates the stable store before it writes any entry.
+func FindForeign(dir string) (string, error) {
+	stable := filepath.Join(dir, StableFile)
+	var votes, checksums bool
+	found, err := exists(stable)
+	if err != nil {
+		return "", err
+	}
+	ok, err := isBolt(stable, func(bucket string, key []byte) error {
+		votes = true
+		checksums = checksums || bytes.HasPrefix(key, []byte(checksumPrefix))
+		return checkStableKey(bucket, key)
+	})
+	if !ok || votes && !checksums {
+		return stable, err
+	}
+	if found {
+		return "", nil
+	}
+	log := filepath.Join(dir, logFile)
+	if ok, err := isBolt(log, func(string, []byte) error { return durable.ErrCorrupt }); !ok {
+		return log, err
+	}
+	for _, unfinished := range []string{stable + durable.TemporarySuffix, log + durable.TemporarySuffix} {
+		if ok, err := isPartOfBolt(unfinished); !ok {
+			return unfinished, err
+		}
+	}
+	return findWAL(filepath.Join(dir, logDir))
+}
+
+// isBolt reports whether path is missing, or is a valid bolt file whose keys pass a check.
+func isBolt(path string, key func(bucket string, key []byte) error) (bool, error) {
+	err := checkBolt(path, key)
+	if errors.Is(err, durable.ErrCorrupt) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// isPartOfBolt reports whether path is missing, or can be what a crash in createBolt leaves.
+func isPartOfBolt(path string) (bool, error) {
+	info, err := os.Lstat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return true, nil
+	}
+	if err != nil || !info.Mode().IsRegular() {
+		return false, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	var head, zeros [boltHeader + 4]byte
+	if _, err := f.ReadAt(head[:], 0); err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return head == zeros || binary.NativeEndian.Uint32(head[boltHeader:]) == boltMagic, nil
+}
+
+// findWAL returns the path of a file that a WAL in dir would take for its own, or dir itself if it
+// is not a directory.
+func findWAL(dir string) (string, error) {
+	info, err := os.Stat(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil || !info.IsDir() {
+		return dir, err
+	}
+	files, err := os.ReadDir(dir)
+	for _, f := range files {
+		if walFile.MatchString(f.Name()) {
+			return filepath.Join(dir, f.Name()), nil
+		}
+	}
+	return "", err
+}
