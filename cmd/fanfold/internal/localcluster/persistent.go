@@ -1,7 +1,9 @@
 package localcluster
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -44,6 +46,9 @@ func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 
 // createPersistent lays out a new cluster and saves its addresses in file.
 func createPersistent(dir string, n int, firstAPI, api, raft, file string) (*Cluster, error) {
+	if err := checkReplaceable(file); err != nil {
+		return nil, err
+	}
 	c, err := NewCluster(dir, n, firstAPI)
 	if err != nil {
 		return nil, err
@@ -58,12 +63,46 @@ func createPersistent(dir string, n int, firstAPI, api, raft, file string) (*Clu
 	if raft != "" {
 		first.Raft = raft
 	}
-	kept, err := json.MarshalIndent(c.Nodes, "", "  ")
+	kept, err := encodeNodes(c.Nodes)
 	if err != nil {
 		return nil, err
 	}
 	return newCluster(dir, c.Nodes), os.WriteFile(file, kept, 0o644)
 }
+
+// maxNodesFileBytes is far more than the addresses of five nodes take.
+const maxNodesFileBytes = 64 << 10
+
+// checkReplaceable fails unless file is missing, or is left from a cluster that never started.
+func checkReplaceable(file string) error {
+	info, err := os.Lstat(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if info.Mode().IsRegular() && info.Size() <= maxNodesFileBytes {
+		content, err := os.ReadFile(file)
+		if err != nil || len(content) == 0 || isNodesFile(content) { // a crash can leave it empty
+			return err
+		}
+	}
+	return exit.With(exit.Conflict, "move it away, or choose another --data directory",
+		fmt.Errorf("%s was not written by fanfold dev, and would be overwritten", file))
+}
+
+// isNodesFile reports whether content is exactly what createPersistent writes for some addresses.
+func isNodesFile(content []byte) bool {
+	var nodes []*Node
+	if json.Unmarshal(content, &nodes) != nil || len(nodes) == 0 || nodes[0] == nil || nodes[0].ID != "n1" {
+		return false
+	}
+	written, err := encodeNodes(nodes)
+	return err == nil && bytes.Equal(written, content)
+}
+
+func encodeNodes(nodes []*Node) ([]byte, error) { return json.MarshalIndent(nodes, "", "  ") }
 
 // Single reports whether dir is the data directory of a single node.
 func Single(dir string) bool { return exists(dir, "node.json") }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -43,6 +44,23 @@ func TestLasting_NodesAreWhereTheyWere(t *testing.T) {
 	} {
 		if code, hint := exit.Of(wrong()); code != exit.Conflict || hint == "" {
 			t.Errorf("exit code %d, next %q", code, hint)
+		}
+	}
+}
+
+func TestLasting_DoesNotOverwriteAnotherNodesFile(t *testing.T) {
+	for _, content := range []string{"a, b", "[]", "[null]", `{"nodes": 3}`, `[{"id": "n1", "label": "start"}]`} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, nodesFile)
+		if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		_, err := Lasting(dir, 3, "", "", "")
+		if code, hint := exit.Of(err); code != exit.Conflict || hint == "" || !strings.Contains(err.Error(), file) {
+			t.Errorf("%s: exit code %d, error %v, next %q", content, code, err, hint)
+		}
+		if got, err := os.ReadFile(file); err != nil || string(got) != content {
+			t.Errorf("%s became %s (%v)", content, got, err)
 		}
 	}
 }
