@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -28,8 +29,13 @@ func KeyOf(parts ...string) Key { return sha256.Sum256([]byte(strings.Join(parts
 // Name returns the key as a file name.
 func (k Key) Name() string { return hex.EncodeToString(k[:12]) }
 
-// Root creates and returns a directory of the user's cache. It deletes the entries in it that have
-// not been modified for longer than keep.
+// stateName matches the names that any release has written in a Root: a Key's name, with the suffix
+// of a part of its state, and the temporary files of WriteFile.
+var stateName = regexp.MustCompile(`^([0-9a-f]{24}(\.(run|node|received))?|\.new-\d+)$`)
+
+// Root creates and returns a directory of the user's cache. It deletes the state in it that has not
+// been modified for longer than keep. The directory may be a link to one with other files, which
+// stay.
 func Root(name string, keep time.Duration) (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -38,6 +44,9 @@ func Root(name string, keep time.Duration) (string, error) {
 	dir = filepath.Join(dir, name)
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
+		if !stateName.MatchString(e.Name()) {
+			continue
+		}
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > keep {
 			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
 		}
