@@ -118,7 +118,10 @@ func setting(t *testing.T, variable string) int {
 // WriteFile writes an input for a decoder that takes a path. It replaces the file, because ext4
 // flushes to disk when a file is truncated and rewritten.
 func WriteFile(t *testing.T, path string, content []byte) {
-	if err := cmp.Or(os.RemoveAll(path), os.WriteFile(path, content, 0o600)); err != nil {
+	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
