@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -345,8 +344,9 @@ func TestRefound_RemovesOnlyWhatItCreated(t *testing.T) {
 	for _, peers := range [][]Peer{nil, {{ID: "n1", RaftAddress: "a:1", APIAddress: "a:2"}}} {
 		dir := t.TempDir()
 		files := filesNamed("notes.txt")
-		snapshot := io.MultiReader(onRead(func() { files.plant(t, vfs.Default, dir) }), iotest.ErrReader(io.ErrClosedPipe))
-		if _, err := (Refound{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger()}).Run(snapshot); err == nil {
+		emptyBackup := onRead(func() { files.plant(t, vfs.Default, dir) })
+		restore := Refound{NodeID: "n1", DataDir: dir, Peers: peers, Logger: testLogger()}
+		if _, err := restore.Run(emptyBackup); err == nil {
 			t.Fatal("a broken backup was restored")
 		}
 		if left := pathsBelow(t, dir); !slices.Equal(left, []string{".", "notes.txt"}) {
