@@ -26,9 +26,11 @@ import (
 )
 
 const (
-	keyFile    = "ca.key"
-	nextFile   = "ca-next.key" // key of a CA that is trusted but does not sign yet
-	caLifetime = 10 * 365 * 24 * time.Hour
+	keyFile  = "ca.key"
+	nextFile = "ca-next.key" // key of a CA that is trusted but does not sign yet
+	// caNamePrefix starts the common name of every CA that this package creates.
+	caNamePrefix = "Fanfold CA "
+	caLifetime   = 10 * 365 * 24 * time.Hour
 	// backdated makes a new certificate valid on hosts whose clocks are behind.
 	backdated = time.Hour
 )
@@ -48,10 +50,19 @@ type Member struct {
 	Expires time.Time
 }
 
-// Create creates a CA in a directory that has none.
-func Create(dir string) (*Authority, error) {
+// Create creates a CA in a directory that has none. It writes nothing if that would overwrite a
+// file, or if CheckFiles rejects the members that the caller is going to issue certificates to.
+func Create(dir string, planned ...Member) (*Authority, error) {
 	if _, err := os.Stat(filepath.Join(dir, certs.CAFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s already contains a CA: `fanfold tls add` issues a certificate, and `fanfold tls renew` renews all of them", dir)
+	}
+	for _, name := range []string{keyFile, certs.CAFile} {
+		if path := filepath.Join(dir, name); present(path) {
+			return nil, foreign(path)
+		}
+	}
+	if err := (&Authority{dir: dir}).CheckFiles(planned...); err != nil {
+		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -95,10 +106,13 @@ func (a *Authority) signBy(key *ecdsa.PrivateKey) error {
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$`)
 
 // Issue creates or replaces a member's certificate, valid for the given duration, and returns the
-// member's directory.
+// member's directory. It writes nothing if CheckFiles rejects the member.
 func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error) {
 	if !namePattern.MatchString(m.Name) {
 		return "", fmt.Errorf("invalid name %q: use 1 to 64 letters, digits, dots, dashes or underscores, not starting with a dot", m.Name)
+	}
+	if err := a.CheckFiles(m); err != nil {
+		return "", err
 	}
 	dir = filepath.Join(a.dir, m.Name)
 	if old, err := readMember(dir); err == nil && old.Role != m.Role {
@@ -166,6 +180,9 @@ func (a *Authority) Renew(lives time.Duration) ([]Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := a.CheckFiles(members...); err != nil {
+		return nil, err
+	}
 	for i := range members {
 		if _, err := a.Issue(members[i], lives); err != nil {
 			return nil, err
@@ -199,7 +216,7 @@ func newCA() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	template.Subject = pkix.Name{CommonName: "Fanfold CA " + template.NotBefore.UTC().Format(time.DateOnly), Organization: []string{"Fanfold"}}
+	template.Subject = pkix.Name{CommonName: caNamePrefix + template.NotBefore.UTC().Format(time.DateOnly), Organization: []string{"Fanfold"}}
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)

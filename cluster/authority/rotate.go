@@ -23,6 +23,9 @@ const (
 
 // Rotate performs the next stage of a CA rotation, and returns it.
 func (a *Authority) Rotate(lives time.Duration) (Step, error) {
+	if err := a.checkRotation(); err != nil {
+		return 0, err
+	}
 	next := filepath.Join(a.dir, nextFile)
 	key, err := readKey(next)
 	switch {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -42,7 +43,7 @@ added. Keep ca.key private: no node needs it.`,
 			if err != nil {
 				return err
 			}
-			ca, err := authority.Create(args[0])
+			ca, err := authority.Create(args[0], members...)
 			if err != nil {
 				return exit.With(exit.Conflict, "", err)
 			}
@@ -85,6 +86,9 @@ func tlsAddCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := ca.CheckFiles(members...); err != nil {
+				return authorityError(err)
+			}
 			return issueCertificates(a, ca, members, validity)
 		},
 	}
@@ -107,7 +111,7 @@ func tlsRenewCmd(a *cli.App) *cobra.Command {
 			}
 			members, err := ca.Renew(validity)
 			if err != nil {
-				return err
+				return authorityError(err)
 			}
 			fmt.Fprintln(a.Err, "copy each directory to its machine; running processes reload it within two seconds")
 			return printMembers(a, args[0], members)
@@ -135,7 +139,7 @@ again.`,
 			}
 			step, err := ca.Rotate(validity)
 			if err != nil {
-				return err
+				return authorityError(err)
 			}
 			says := map[authority.Step]string{
 				authority.Trusted: "step 1 of 3: the new CA is trusted alongside the old one. Copy all directories to " +
@@ -171,6 +175,14 @@ func tlsListCmd(a *cli.App) *cobra.Command {
 			return printMembers(a, args[0], members)
 		},
 	}
+}
+
+// authorityError gives a refusal to overwrite a file the exit code of a conflict.
+func authorityError(err error) error {
+	if errors.Is(err, authority.ErrForeign) {
+		return exit.With(exit.Conflict, "", err)
+	}
+	return err
 }
 
 // issueCertificates issues a certificate to each member, and lists them.
