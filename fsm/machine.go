@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"encoding/hex"
+	"fmt"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -9,8 +11,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
+	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
 	"github.com/fanfold/fanfold/fsm/signals"
 	"github.com/fanfold/fanfold/fsm/tasklog"
@@ -49,6 +54,27 @@ func RestoreSnapshot(fs vfs.FS, dir string, r io.Reader, o Options) (Witness, er
 		return w, err
 	}
 	return w, m.Close()
+}
+
+// PeekSnapshot returns the cluster ID and the applied index from the start of a snapshot, without
+// verifying the rest. Both are zero if the cluster was never initialized.
+func PeekSnapshot(r io.Reader) (cluster string, index uint64, err error) {
+	stored, err := store.PeekState(r)
+	if err != nil || stored == nil {
+		return "", 0, err
+	}
+	var state meta.State
+	func() {
+		defer record.Catch(&err)
+		state = meta.DecodeState(stored)
+	}()
+	if err != nil {
+		return "", 0, fmt.Errorf("%w (%v)", ErrSnapshot, err)
+	}
+	if state.Cluster == [16]byte{} {
+		return "", 0, nil
+	}
+	return hex.EncodeToString(state.Cluster[:]), state.Index, nil
 }
 
 // View is a consistent snapshot of the state at one log index. Close it promptly, because it keeps

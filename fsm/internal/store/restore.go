@@ -49,7 +49,8 @@ func fill(s *Store, po *pebble.Options, fs vfs.FS, dir string, r io.Reader) (met
 	return meta, errors.Join(db.Ingest(context.Background(), t.paths), fs.RemoveAll(t.dir))
 }
 
-func restore(t *tableWriter, r *bufio.Reader, background func(func())) (w SnapshotMeta, err error) {
+// readMeta reads the start of a snapshot, up to its first key.
+func readMeta(r *bufio.Reader) (w SnapshotMeta, err error) {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != snapshotMagic {
 		return w, fmt.Errorf("%w (it does not begin as a snapshot of version 1 does)", ErrSnapshot)
@@ -62,6 +63,32 @@ func restore(t *tableWriter, r *bufio.Reader, background func(func())) (w Snapsh
 	w = SnapshotMeta{Index: d.Uint(), Term: d.Uint(), ConfigurationIndex: d.Uint()}
 	w.Configuration = bytes.Clone(d.Bytes())
 	d.End()
+	return w, nil
+}
+
+// PeekState returns the machine record of a snapshot, which is its first key, or nil if it has none.
+// It does not verify the rest.
+func PeekState(from io.Reader) (state []byte, err error) {
+	defer record.Catch(&err)
+	r := bufio.NewReader(from)
+	if _, err := readMeta(r); err != nil {
+		return nil, err
+	}
+	block, err := readBlock(r)
+	if err != nil {
+		return nil, err
+	}
+	d := &record.Decoder{B: block, What: "snapshot"}
+	if k, v := d.Bytes(), d.Bytes(); !d.Bad && bytes.Equal(k, record.KeyState()) {
+		return v, nil
+	}
+	return nil, nil
+}
+
+func restore(t *tableWriter, r *bufio.Reader, background func(func())) (w SnapshotMeta, err error) {
+	if w, err = readMeta(r); err != nil {
+		return w, err
+	}
 	if w.Configuration != nil {
 		t.configuration = EncodeConfiguration(w.ConfigurationIndex, w.Configuration)
 	}
