@@ -2,11 +2,13 @@
 // bucket. A [Vault] reads, writes and prunes the repository, a [Source] supplies the cluster's
 // data, and a [Follower] backs up a cluster continuously. The layout is:
 //
-//	fanfold-TIME.backup          a full backup of the state (backups.go)
+//	fanfold-TIME.backup          a full backup of the state (backups.go, catalog.go)
 //	changes/CLUSTER-FIRST-LAST   a segment of the Raft log (changes.go, follower.go)
 //	files/NAME, gone/NAME        copies of the jobs' files, and their tombstones (files.go)
 //
 // Every file is written atomically and is never modified. Package backup defines the file formats.
+// The directory may also hold an operator's files and other clusters' backups, so nothing is deleted
+// for its location alone (prune.go).
 package backupstore
 
 import (
@@ -19,6 +21,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -39,6 +42,9 @@ type Vault struct {
 	// copies and gone cache the listings of filesDir and goneDir. They are guarded by copyMu. If
 	// copies is nil, both are stale.
 	copies, gone map[string]data.Entry
+	// latest caches the latest time in a backup's header, and is zero if that is not known. It is
+	// guarded by copyMu.
+	latest time.Time
 }
 
 // Open opens the repository at address, which names a directory or a file in one. It returns the
@@ -76,11 +82,34 @@ func (v *Vault) Path(name string) string {
 	return filepath.Join(v.Dir, name)
 }
 
+// isLink reports whether a file is a symbolic link. Fanfold creates none, so it deletes none.
+func (v *Vault) isLink(name string) bool {
+	if v.Dir == "" {
+		return false
+	}
+	info, err := os.Lstat(v.Path(name))
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
+}
+
 // errStore marks a failure of the repository itself, which retrying with another node cannot fix.
 var errStore = errors.New("cannot store the backup there")
 
-// Write atomically creates a file with the content that fill writes, and returns its stored size.
-func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h backup.Header, fill func(io.Writer) error) (size int64, err error) {
+// write atomically creates or replaces a file with the content that fill writes, and returns its
+// stored size.
+func (v *Vault) write(
+	ctx context.Context, name string, kind backup.Kind, h backup.Header, fill func(io.Writer) error,
+) (size int64, err error) {
+	return v.writeWith(ctx, name, kind, h, fill, replace)
+}
+
+// replace publishes a file durably, in place of any that has its name.
+func replace(f data.Writer) error { return f.Commit(true) }
+
+// writeWith is like write, but publishes the file with commit.
+func (v *Vault) writeWith(
+	ctx context.Context, name string, kind backup.Kind, h backup.Header,
+	fill func(io.Writer) error, commit func(data.Writer) error,
+) (size int64, err error) {
 	f, err := v.store.Create(ctx, name)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errStore, err)
@@ -95,7 +124,7 @@ func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h back
 		err = w.Close()
 	}
 	if err == nil {
-		sum.err = f.Commit(true)
+		sum.err = commit(f)
 	}
 	if err == nil && sum.err == nil && v.Dir == "" {
 		sum.err = v.confirm(ctx, name, sum.bytes)

@@ -91,6 +91,14 @@ func (w *world) apply(commands []*fsmpb.Command) {
 	w.log = append(w.log, c)
 }
 
+// replaceCluster replaces the cluster with an empty one, whose ID starts with the given byte.
+func (w *world) replaceCluster(id byte) {
+	empty, err := fsm.Open(vfs.NewMem(), "state", quiet)
+	w.must(errors.Join(err, w.machine.Close()))
+	w.machine, w.log = empty, nil
+	w.apply(fsm.FoundCluster([16]byte{id}, fsm.Version))
+}
+
 // work appends one entry per second, waits for a follower to catch up, and returns the state hash.
 func (w *world) work(seconds int) string {
 	for range seconds {
@@ -147,7 +155,7 @@ func (w *world) follow(every time.Duration, keep int) (stop func()) {
 }
 
 func (w *world) restore(until time.Time) (hash string, err error) {
-	name, err := w.vault.Newest(w.t.Context(), until)
+	name, err := w.vault.Choose(w.t.Context(), Selection{Until: until})
 	w.must(err)
 	err = w.vault.Read(w.t.Context(), name, backup.State, func(h backup.Header, r io.Reader) error {
 		m, _, err := fsm.Restore(vfs.NewMem(), "state", r, quiet)
@@ -222,10 +230,7 @@ func TestFollow_AnEmptyClusterDoesNotTakeThePlaceOfALostOne(t *testing.T) {
 		stop := w.follow(time.Hour, 1)
 		lost := w.work(3)
 		stop()
-		empty, err := fsm.Open(vfs.NewMem(), "state", quiet)
-		w.must(errors.Join(err, w.machine.Close()))
-		w.machine, w.log = empty, nil
-		w.apply(fsm.FoundCluster([16]byte{2}, fsm.Version))
+		w.replaceCluster(2)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
 		if code, _ := exit.Of((&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 1}).Run(ctx)); code != exit.Conflict {
@@ -300,8 +305,8 @@ func TestFiles_StayAsLongAsABackupCanNeedThem(t *testing.T) {
 		take := func(want int) {
 			w.t.Helper()
 			time.Sleep(time.Hour)
-			_, _, err := w.vault.Take(ctx, w, Dated())
-			w.must(errors.Join(err, w.vault.RemoveOld(ctx, 2)))
+			written, err := w.vault.Take(ctx, w, "")
+			w.must(errors.Join(err, w.vault.RemoveOld(ctx, written, 2)))
 			if got, err := w.vault.CheckFiles(ctx); got != want || err != nil {
 				w.t.Errorf("%d copies, %v; want %d", got, err, want)
 			}

@@ -91,10 +91,10 @@ func TestTake_CountsOnlyWhatTheBucketHas(t *testing.T) {
 	inWorld(t, func(w *world) {
 		bucket, _ := w.inBucket()
 		bucket.err, bucket.after = fs.ErrPermission, -1
-		_, _, err := w.vault.Take(w.t.Context(), w, "write-only")
+		_, err := w.vault.Take(w.t.Context(), w, "write-only")
 		w.must(err)
 		bucket.err, bucket.lossy = nil, true
-		if _, _, err := w.vault.Take(w.t.Context(), w, Dated()); !errors.Is(err, errStore) {
+		if _, err := w.vault.Take(w.t.Context(), w, ""); !errors.Is(err, errStore) {
 			w.t.Errorf("a dropped backup: %v", err)
 		}
 	})
@@ -111,7 +111,7 @@ func TestRead_AnUnreadableFileIsNotDamaged(t *testing.T) {
 		for prefix, read := range map[string]func() error{
 			changesDir: func() error { _, err := w.restore(time.Time{}); return err },
 			filesDir:   func() error { _, err := w.vault.CheckFiles(ctx); return err },
-			"fanfold-": func() error { return (&Follower{Vault: w.vault, From: w}).resume(ctx) },
+			"fanfold-": func() error { return (&Follower{Vault: w.vault, From: w}).resume(ctx, "") },
 		} {
 			for _, cause := range []error{fs.ErrPermission, io.ErrUnexpectedEOF} {
 				for _, after := range []int64{-1, 5, 40} {
@@ -171,29 +171,38 @@ func TestArchivedBackup_BlocksNeitherRestoringNorPruning(t *testing.T) {
 		stop := w.follow(10*time.Second, 100)
 		want := w.work(45)
 		stop()
-		all, err := w.vault.Backups(ctx)
+		all, err := w.vault.catalog(ctx)
 		w.must(err)
-		bucket.prefix, bucket.after, bucket.err = all[0], -1, inGlacier{fs.ErrPermission}
+		newest := all[len(all)-1]
+		bucket.prefix, bucket.after, bucket.err = all[0].Name, -1, inGlacier{fs.ErrPermission}
 
-		if clusters, err := w.vault.Clusters(ctx, time.Time{}); err != nil || len(clusters) != 1 || clusters[0].Name != all[len(all)-1] {
-			w.t.Errorf("the clusters are %v, %v", clusters, err)
+		if name, err := w.vault.Choose(ctx, Selection{OneCluster: true}); err != nil || name != newest.Name {
+			w.t.Errorf("the newest backup is %q, %v", name, err)
 		}
 		changes := len(w.find("changes/*"))
-		w.must(w.vault.RemoveOld(ctx, len(all)))
+		w.must(w.vault.RemoveOld(ctx, newest, len(all)))
 		w.has("changes/*", changes) // the archived backup is among those to keep, and may need them
-		w.must(w.vault.RemoveOld(ctx, 2))
+		w.must(w.vault.RemoveOld(ctx, newest, 2))
 		w.has("*.backup", 3)
-		w.has(all[0], 1)
+		w.has(all[0].Name, 1)
 		if left := len(w.find("changes/*")); left >= changes {
 			w.t.Errorf("%d of %d files of changes are left", left, changes)
 		}
 		w.restores(want, time.Time{})
 
 		bucket.prefix = "fanfold-"
-		_, err = w.vault.Newest(ctx, time.Time{})
+		_, err = w.vault.Choose(ctx, Selection{})
 		if _, hint := exit.Of(err); !strings.Contains(hint, "archive storage class") {
 			w.t.Errorf("the newest backup is archived: %v, hint %q", err, hint)
 		}
-		w.must((&Follower{Vault: w.vault, From: w}).resume(ctx))
+		w.must((&Follower{Vault: w.vault, From: w}).resume(ctx, ""))
 	})
+}
+
+// opaque is a store whose writers, like a bucket's, have no methods but those of data.Writer.
+type opaque struct{ data.Store }
+
+func (s opaque) Create(ctx context.Context, name string) (data.Writer, error) {
+	w, err := s.Store.Create(ctx, name)
+	return struct{ data.Writer }{w}, err
 }

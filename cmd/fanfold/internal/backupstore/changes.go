@@ -27,8 +27,7 @@ func (p segment) name() string {
 	return fmt.Sprintf("%s%s-%020d-%020d", changesDir, p.cluster, p.first, p.last)
 }
 
-// segments lists the segments of a cluster, or of all clusters if cluster is "", sorted by first
-// index.
+// segments lists the segments of a cluster, sorted by first index.
 func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, err error) {
 	for f, err := range v.store.List(ctx, changesDir+cluster) {
 		if err != nil {
@@ -45,7 +44,7 @@ func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, er
 
 func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.Change) (size int64, err error) {
 	p := segment{cluster, all[0].Index, all[len(all)-1].Index}
-	return v.Write(ctx, p.name(), backup.Changes, backup.Header{Cluster: cluster, Taken: time.Now().UTC()}, func(w io.Writer) error {
+	return v.write(ctx, p.name(), backup.Changes, backup.Header{Cluster: cluster, Taken: time.Now().UTC()}, func(w io.Writer) error {
 		var b []byte
 		for _, c := range all {
 			b = c.Append(b[:0])
@@ -115,6 +114,10 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 				reached = c.At
 			}
 		}
+	}
+	if reached.Before(until) {
+		v.Note("warning: the backup and its recorded changes end at %s: "+
+			"anything that happened between then and --until is not restored", reached.Format(time.RFC3339))
 	}
 	return reached, nil
 }

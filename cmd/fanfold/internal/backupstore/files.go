@@ -73,12 +73,15 @@ func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 		// A file that has reappeared is copied again, because another process may have deleted the
 		// copy.
 		err := v.copyFile(ctx, e)
-		if errors.Is(err, errVanished) {
-			continue
-		} else if back && err == nil {
-			err = v.store.Remove(ctx, goneDir+name)
+		if back && err == nil {
+			err = v.removeTombstone(ctx, name)
 		}
-		if err != nil {
+		switch {
+		case errors.Is(err, errVanished):
+			continue
+		case errors.Is(err, errForeign):
+			v.Note("warning: %s is not backed up: %v", name, err)
+		case err != nil:
 			return fmt.Errorf("copy %s from the data store: %w", name, err)
 		}
 		v.copies[name] = e
@@ -89,8 +92,7 @@ func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 		if _, marked := v.gone[name]; there || marked {
 			continue
 		}
-		tombstone := backup.Header{Name: name, Taken: time.Now().UTC()}
-		if _, err := v.Write(ctx, goneDir+name, backup.File, tombstone, func(io.Writer) error { return nil }); err != nil {
+		if err := v.writeTombstone(ctx, name); err != nil {
 			return err
 		}
 		v.gone[name] = e
@@ -98,8 +100,63 @@ func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 	return nil
 }
 
+// errForeign reports a file under filesDir or goneDir that must be neither deleted nor replaced.
+var errForeign = errors.New("it is damaged, or was not written by `fanfold backup`")
+
+// ownHeader returns the header of a copy or tombstone, or errForeign. Any name is possible in their
+// directories, so only a header that repeats the name shows that Fanfold wrote the file there.
+func (v *Vault) ownHeader(ctx context.Context, dir, name string) (backup.Header, error) {
+	if !v.isLink(dir + name) {
+		h, err := v.header(ctx, dir+name, backup.File)
+		if err == nil && h.Name == name || err != nil && !errors.Is(err, backup.ErrDamaged) {
+			return h, err
+		}
+	}
+	return backup.Header{}, fmt.Errorf("%s is in the way: %w", v.Path(dir+name), errForeign)
+}
+
+// isForeign reports whether a file under filesDir or goneDir is known not to be Fanfold's.
+func (v *Vault) isForeign(ctx context.Context, dir, name string) bool {
+	_, err := v.ownHeader(ctx, dir, name)
+	return errors.Is(err, errForeign)
+}
+
+// writeTombstone records that the original of a copy has disappeared. The tombstone is never dated
+// before an existing backup, even if the clock has gone backwards: that backup may need the copy.
+func (v *Vault) writeTombstone(ctx context.Context, name string) error {
+	if v.isForeign(ctx, filesDir, name) || v.isForeign(ctx, goneDir, name) {
+		return nil
+	}
+	if v.latest.IsZero() {
+		all, err := v.catalog(ctx)
+		if err != nil {
+			return err
+		}
+		v.latest = time.Now()
+		for _, b := range all {
+			if b.err == nil && b.Taken.After(v.latest) {
+				v.latest = b.Taken
+			}
+		}
+	}
+	tombstone := backup.Header{Name: name, Taken: time.Now().UTC()}
+	if v.latest.After(tombstone.Taken) {
+		tombstone.Taken = v.latest.UTC()
+	}
+	_, err := v.write(ctx, goneDir+name, backup.File, tombstone, func(io.Writer) error { return nil })
+	return err
+}
+
+func (v *Vault) removeTombstone(ctx context.Context, name string) error {
+	if v.isForeign(ctx, goneDir, name) {
+		return nil
+	}
+	return v.store.Remove(ctx, goneDir+name)
+}
+
 func (v *Vault) listCopies(ctx context.Context) error {
 	v.copies = nil
+	v.latest = time.Time{}
 	copies, err := filesIn(ctx, v.store, filesDir)
 	if err == nil {
 		v.gone, err = filesIn(ctx, v.store, goneDir)
@@ -124,13 +181,18 @@ func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) erro
 			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
 		} else if transient(err) {
 			return err
+		} else if !errors.Is(err, backup.ErrDamaged) { // which says nothing about the key
+			break
 		}
-		break
 	}
 	return nil
 }
 
 func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
+	// A listing omits the files behind a link to a directory.
+	if _, err := v.ownHeader(ctx, filesDir, e.Name); errors.Is(err, errForeign) {
+		return err
+	}
 	f, err := v.Files.Read(ctx, e.Name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errVanished
@@ -138,7 +200,7 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 		return err
 	}
 	defer f.Close()
-	_, err = v.Write(ctx, filesDir+e.Name, backup.File, backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}, func(w io.Writer) error {
+	_, err = v.write(ctx, filesDir+e.Name, backup.File, backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}, func(w io.Writer) error {
 		return copyExact(w, f, e.Size)
 	})
 	return err
@@ -148,24 +210,6 @@ func copyExact(to io.Writer, from io.Reader, size int64) error {
 	n, err := io.Copy(to, from)
 	if err == nil && n != size {
 		return fmt.Errorf("%w (got %d of %d bytes)", backup.ErrDamaged, n, size)
-	}
-	return err
-}
-
-// removeGone deletes the copies and tombstones of files that disappeared before the given time.
-func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
-	v.copyMu.Lock()
-	defer v.copyMu.Unlock()
-	v.copies = nil
-	gone, err := filesIn(ctx, v.store, goneDir)
-	for name := range gone {
-		h, err := v.header(ctx, goneDir+name, backup.File)
-		if err == nil && h.Taken.Before(before) {
-			err = errors.Join(v.store.Remove(ctx, filesDir+name), v.store.Remove(ctx, goneDir+name))
-		}
-		if err != nil && !archived(err) {
-			return err
-		}
 	}
 	return err
 }
@@ -181,7 +225,7 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	for name := range copies {
 		if err := v.readFile(ctx, name, io.Discard); corrupt(err) {
-			return 0, exit.With(exit.Corruption, "delete that copy: the next backup with --files recreates it", err)
+			return 0, exit.With(exit.Corruption, "move that file away: the next backup with --files copies it again", err)
 		} else if err != nil {
 			return 0, err
 		}
@@ -198,7 +242,9 @@ func (v *Vault) RestoreFiles(ctx context.Context) (n int, damaged error) {
 		return 0, err
 	}
 	for name := range copies {
-		if _, there := files[name]; there {
+		// The listing omits files behind a link to a directory, and those that a running cluster has
+		// written since.
+		if _, there := files[name]; there || exists(ctx, v.Files, name) {
 			continue
 		}
 		switch err := v.restoreFile(ctx, name); {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,14 +46,14 @@ type Follower struct {
 	bytes    int64        // size of the segments written since the last full backup started
 	base     backupResult // the last successful full backup
 	retryAt  time.Time
+	seen     bool          // a node has said which cluster it belongs to
 	changed  chan struct{} // signals copyFiles that the log has advanced
 }
 
 // backupResult is the outcome of a full backup.
 type backupResult struct {
-	backup.Header
-	size int64
-	err  error
+	Backup
+	failure error
 }
 
 // Run backs up the cluster until ctx is done, and then returns nil. It fails if the cluster denies
@@ -96,13 +97,13 @@ func (f *Follower) Run(ctx context.Context) error {
 		case t := <-taking:
 			taking = nil
 			switch {
-			case t.err == nil:
+			case t.failure == nil:
 				f.base = t
 			case ctx.Err() != nil:
-			case f.base.Cluster == "" && !transient(t.err):
-				return t.err
+			case f.base.Cluster == "" && !transient(t.failure):
+				return t.failure
 			default:
-				f.Vault.Note("backup failed; retrying in %v: %v", backupRetryDelay, t.err)
+				f.Vault.Note("backup failed; retrying in %v: %v", backupRetryDelay, t.failure)
 				f.retryAt = time.Now().Add(backupRetryDelay)
 			}
 		}
@@ -115,11 +116,13 @@ func (f *Follower) start(ctx context.Context) error {
 	for {
 		// This request tells a node that backups are expected, so that its alert fires even if none
 		// is ever stored. Errors can be ignored here, because fetch gets them again.
-		_, _, _ = f.From.Changes(ctx, "", 0, false)
-		err := f.resume(ctx)
+		now, _, _ := f.From.Changes(ctx, "", 0, false)
+		f.seen = now.Cluster != ""
+		err := f.resume(ctx, now.Cluster)
 		// When resuming, changes are fetched first: the log could be truncated while files are
-		// copied.
-		if err == nil && f.cluster == "" {
+		// copied. A cluster that fetch is going to reject must not write tombstones.
+		rejected := f.seen && f.owner != "" && f.owner != now.Cluster
+		if err == nil && f.cluster == "" && !rejected {
 			err = f.Vault.CopyFiles(ctx)
 		}
 		if !transient(err) {
@@ -134,45 +137,75 @@ func (f *Follower) start(ctx context.Context) error {
 	}
 }
 
-// resume continues from the newest backup and the segments that follow it, provided that the backup
-// uses the current key.
-func (f *Follower) resume(ctx context.Context) error {
-	all, err := f.Vault.Backups(ctx)
-	if err != nil || len(all) == 0 {
+// resume continues from a cluster's newest backup and the segments that follow it, provided that
+// the backup uses the current key. If the repository has none of that cluster, or cluster is ""
+// because no node has responded yet, the cluster of the newest backup owns the repository.
+func (f *Follower) resume(ctx context.Context, cluster string) error {
+	all, err := f.Vault.catalog(ctx)
+	if err != nil {
 		return err
 	}
-	name := all[len(all)-1]
-	h, err := f.Vault.header(ctx, name, backup.State)
-	if corrupt(err) {
-		return exit.With(exit.Failure, "delete that file", err)
-	} else if archived(err) {
-		return nil // Run takes a new full backup, and never deletes an archived one
-	} else if err != nil {
+	owner := ownerOf(all, cluster)
+	base, err := f.resumable(ctx, all, owner)
+	if err != nil {
 		return err
 	}
-	f.owner = h.Cluster
-	if err := f.Vault.verifyKey(ctx, name, backup.State); err != nil && !corrupt(err) {
+	if base.Name == "" || cluster != "" && cluster != owner {
+		f.base = backupResult{}
+		f.owner, f.cluster = owner, ""
+		return nil // Run takes a new full backup, or rejects the cluster
+	}
+	segments, err := f.Vault.segments(ctx, base.Cluster)
+	if err != nil {
 		return err
-	} else if err != nil || h.Index == 0 {
-		return nil // Run takes a new full backup
 	}
-	f.base = backupResult{Header: h}
-	f.cluster = h.Cluster
-	f.from, f.at = h.Index, h.Index
-	for file, err := range f.Vault.store.List(ctx, name) {
-		if err != nil {
-			return err
-		}
-		f.base.size = max(f.base.size, file.Size)
-	}
-	segments, err := f.Vault.segments(ctx, h.Cluster)
+	f.base = backupResult{Backup: base}
+	f.owner, f.cluster = owner, owner
+	f.from, f.at = base.Index, base.Index
 	for _, p := range segments {
 		if p.first <= f.at+1 {
 			f.at = max(f.at, p.last)
 		}
 	}
-	f.Vault.Note("resuming after %s and its changes up to entry %d", f.Vault.Path(name), f.at)
-	return err
+	f.Vault.Note("resuming after %s and its changes up to entry %d", f.Vault.Path(base.Name), f.at)
+	return nil
+}
+
+// resumable returns the cluster's newest backup, or the zero Backup if a new one is needed.
+func (f *Follower) resumable(ctx context.Context, all []Backup, cluster string) (base Backup, err error) {
+	newer := all
+	for i, b := range all {
+		if b.err == nil && !b.stopped && b.Cluster == cluster {
+			base = b
+			newer = all[i+1:]
+		}
+	}
+	// A restore would stop at a newer backup that is unreadable.
+	if base.Index == 0 || slices.ContainsFunc(newer, func(b Backup) bool { return b.err != nil }) {
+		return Backup{}, storeFailure(newer)
+	}
+	if err = f.Vault.verifyKey(ctx, base.Name, backup.State); corrupt(err) {
+		return Backup{}, nil
+	}
+	return base, err
+}
+
+// ownerOf returns the cluster that may be followed into a repository, or "" if any may. That is the
+// case after a backup of a stopped node's disk, which is the last of its cluster.
+func ownerOf(all []Backup, cluster string) string {
+	owner := ""
+	for _, b := range all {
+		switch {
+		case b.err != nil:
+		case b.stopped:
+			owner = ""
+		case b.Cluster == cluster:
+			return cluster
+		default:
+			owner = b.Cluster
+		}
+	}
+	return owner
 }
 
 // restorable reports whether the last full backup and the segments cover the log up to f.at without
@@ -181,8 +214,9 @@ func (f *Follower) restorable() bool { return f.base.Cluster == f.cluster && f.b
 
 // backupDue reports whether a full backup should start.
 func (f *Follower) backupDue() bool {
-	old := f.at > f.base.Index && time.Since(f.base.Taken) >= f.Every
-	return !time.Now().Before(f.retryAt) && (!f.restorable() || old || f.bytes > max(minReplayBytes, f.base.size/2))
+	// A backup that is dated in the future must not put off the next until then.
+	old := f.at > f.base.Index && time.Since(f.base.Taken).Abs() >= f.Every
+	return !time.Now().Before(f.retryAt) && (!f.restorable() || old || f.bytes > max(minReplayBytes, f.base.Bytes/2))
 }
 
 // fetch stores the next log entries, and reports whether more are available.
@@ -196,6 +230,14 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if !f.seen && f.owner != "" && now.Cluster != f.owner { // start had to guess the cluster
+		if err := f.resume(ctx, now.Cluster); err != nil {
+			return false, err
+		}
+		f.seen = true
+		return f.fetch(ctx)
+	}
+	f.seen = true
 	// Nodes that have all lost their disks bootstrap a new, empty cluster. Its backups must not
 	// displace the ones that are needed for recovery.
 	if f.owner != "" && now.Cluster != f.owner {
@@ -227,13 +269,13 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 
 // takeBackup takes a full backup and then deletes old ones.
 func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
-	name := Dated()
-	t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name)
-	if t.err != nil {
+	t.Backup, t.failure = f.Vault.Take(ctx, f.From, "")
+	if t.failure != nil {
 		return t
 	}
-	f.Vault.Note("%s: %s, from node %s; backing up changes every %v", f.Vault.Path(name), output.Bytes(t.size), t.Node, FollowEvery)
-	if err := f.Vault.RemoveOld(ctx, f.Keep); err != nil && ctx.Err() == nil {
+	f.Vault.Note("%s: %s, from node %s; backing up changes every %v",
+		f.Vault.Path(t.Name), output.Bytes(t.Bytes), t.Node, FollowEvery)
+	if err := f.Vault.RemoveOld(ctx, t.Backup, f.Keep); err != nil && ctx.Err() == nil {
 		f.Vault.Note("could not delete old backups: %v", err)
 	}
 	return t

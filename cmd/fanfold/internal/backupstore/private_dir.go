@@ -36,14 +36,21 @@ func (p privateDir) Create(_ context.Context, name string) (data.Writer, error) 
 // Remove deletes a file, and any job directories that this leaves empty.
 func (p privateDir) Remove(ctx context.Context, name string) error {
 	err := p.Store.Remove(ctx, name)
-	for dir := path.Dir(name); strings.Contains(dir, "/") && os.Remove(filepath.Join(p.dir, dir)) == nil; {
+	for dir := path.Dir(name); strings.Contains(dir, "/") && removeEmptyDir(filepath.Join(p.dir, dir)); {
 		dir = path.Dir(dir)
 	}
 	return err
 }
 
+// removeEmptyDir reports whether it removed dir. os.Remove alone would also remove a symbolic link
+// to a directory that is not empty.
+func removeEmptyDir(dir string) bool {
+	info, err := os.Lstat(dir)
+	return err == nil && info.IsDir() && os.Remove(dir) == nil
+}
+
 // List descends into a subdirectory only if prefix names it. Others, such as lost+found, may be
-// unreadable.
+// unreadable. It follows links to files, because the newest backup may be behind one.
 func (p privateDir) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
 	if strings.Contains(prefix, "/") {
 		return p.Store.List(ctx, prefix)
@@ -55,7 +62,18 @@ func (p privateDir) List(ctx context.Context, prefix string) iter.Seq2[data.Entr
 			return
 		}
 		for _, f := range files {
-			if f.Type().IsRegular() && strings.HasPrefix(f.Name(), prefix) && !yield(data.Entry{Name: f.Name()}, nil) {
+			if !strings.HasPrefix(f.Name(), prefix) {
+				continue
+			}
+			entry := data.Entry{Name: f.Name()}
+			// If Stat fails, so does reading the file, which tells the caller why.
+			if info, err := os.Stat(filepath.Join(p.dir, f.Name())); err == nil {
+				if !info.Mode().IsRegular() {
+					continue
+				}
+				entry.Size = info.Size()
+			}
+			if !yield(entry, nil) {
 				return
 			}
 		}
@@ -69,11 +87,27 @@ type privateFile struct {
 	done bool
 }
 
-func (f *privateFile) Commit(bool) error {
+func (f *privateFile) Commit(bool) error { return f.publish(os.Rename) }
+
+// commitNew is like Commit, but returns errNameTaken instead of replacing a file.
+func (f *privateFile) commitNew() error {
+	return f.publish(func(from, to string) error {
+		if os.Link(from, to) == nil {
+			_ = os.Remove(from) // a leftover is harmless, as in Abort
+			return nil
+		}
+		if _, err := os.Lstat(to); err == nil {
+			return errNameTaken
+		}
+		return os.Rename(from, to) // the file system has no hard links
+	})
+}
+
+func (f *privateFile) publish(move func(from, to string) error) error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), f.path); err != nil {
+	if err := move(f.Name(), f.path); err != nil {
 		return err
 	}
 	f.done = true

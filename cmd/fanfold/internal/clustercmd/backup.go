@@ -99,14 +99,13 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 }
 
 func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name string, f backupFlags) (err error) {
-	dated := name == ""
-	if dated {
-		name = backupstore.Dated()
-	}
 	var from string
-	var size int64
+	var written backupstore.Backup
 	if f.disk != "" {
-		from, size, err = backupOfDisk(ctx, a, f.disk, to, name)
+		if err := checkBackupTarget(ctx, to, name, f.keyFile, ""); err != nil {
+			return err
+		}
+		written, from, err = backupOfDisk(ctx, a, f.disk, to, name)
 		if err == nil {
 			err = to.CopyFiles(ctx)
 		}
@@ -118,22 +117,21 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name str
 		if f.follow {
 			return (&backupstore.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
 		}
-		var h backup.Header
-		h, size, err = to.Take(ctx, nodes, name)
-		from = "from node " + h.Node
+		if err := checkBackupTarget(ctx, to, name, f.keyFile, a.Target.TLS); err != nil {
+			return err
+		}
+		written, err = to.Take(ctx, nodes, name)
+		from = "from node " + written.Node
 	}
 	if err != nil {
 		return err
 	}
-	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(name), output.Bytes(size), from)
-	if dated {
-		clusters, _ := to.Clusters(ctx, time.Time{}) // write-only credentials cannot list
-		if err := to.Mixed(clusters); err != nil {
-			to.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
-		}
+	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(written.Name), output.Bytes(written.Bytes), from)
+	if name == "" {
+		to.WarnIfMixed(ctx)
 	}
 	if f.keep > 0 {
-		return to.RemoveOld(ctx, f.keep)
+		return to.RemoveOld(ctx, written, f.keep)
 	}
 	return nil
 }
@@ -155,30 +153,32 @@ func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vau
 	return v, name, exit.With(exit.Usage, "", err)
 }
 
-func backupOfDisk(ctx context.Context, a *cli.App, data string, to *backupstore.Vault, name string) (from string, size int64, err error) {
+func backupOfDisk(
+	ctx context.Context, a *cli.App, data string, to *backupstore.Vault, name string,
+) (written backupstore.Backup, from string, err error) {
 	// Create the scratch directory next to the backup, where there is room. For a bucket, to.Dir is
 	// "", which selects the temporary directory.
 	scratch, err := os.MkdirTemp(to.Dir, ".backup-*")
 	if err != nil {
-		return "", 0, err
+		return written, "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	logger, err := cli.NewLogger(a.Err, "warn")
 	if err != nil {
-		return "", 0, err
+		return written, "", err
 	}
 	var w fsm.Witness
-	size, err = to.Write(ctx, name, backup.State, backup.Header{Node: data, Taken: time.Now().UTC()},
+	written, err = to.WriteBackup(ctx, name, backup.Header{Node: data, Taken: time.Now().UTC()},
 		func(to io.Writer) (err error) {
 			w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
 			return err
 		})
 	if errors.Is(err, cluster.ErrInUse) {
-		return "", 0, exit.With(exit.Conflict,
+		return written, "", exit.With(exit.Conflict,
 			"stop that node permanently, or omit --data to back up the running cluster", err)
 	}
-	return fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
-		"writes that reached only the lost disks are not included", data, w.Index, w.Term), size, cli.NodeError(err)
+	return written, fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
+		"writes that reached only the lost disks are not included", data, w.Index, w.Term), cli.NodeError(err)
 }
 
 const minKeyBytes, maxKeyBytes = 8, 64 << 10

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -58,9 +58,14 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				return err
 			}
 			var done cluster.Refounded
+			var tokens *fsm.Tokens
 			v, err := readBackup(cmd.Context(), a, args[0], from,
 				func(_ backup.Header, snapshot io.Reader, advance advanceFunc) (err error) {
-					f.Advance = advance
+					f.Advance = func(m *fsm.Machine) (time.Time, error) {
+						reached, err := advance(m)
+						tokens = m.Tokens()
+						return reached, err
+					}
 					done, err = f.Run(snapshot)
 					return err
 				})
@@ -69,6 +74,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 			}
 			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster,
 				done.Before, done.At.Format(time.RFC3339))
+			v.Note("%s", restoredAccess(tokens, done.At))
 			if len(peers) == 0 {
 				v.Note("next: fanfold server --id %s --data %s ...; once it is up, join other nodes with empty data directories", f.NodeID, f.DataDir)
 			}
@@ -87,6 +93,29 @@ of the old cluster first, or both clusters will run the same jobs.`,
 	flags.StringVar(&f.DataDir, "data", "", "target directory, which must be empty or absent (required)")
 	flags.StringVar(&logStore, "log-store", "wal", "Raft log store: wal or bolt")
 	return cmd
+}
+
+// maxNamedTokens limits the token names in the output of a restore.
+const maxNamedTokens = 20
+
+// restoredAccess says who can use a restored cluster. The backup cannot know which tokens were
+// created or revoked after it, so the operator has to check.
+func restoredAccess(tokens *fsm.Tokens, at time.Time) string {
+	all := tokens.List()
+	if len(all) == 0 {
+		return "the restored cluster has no tokens, so it requires none: if the old cluster got its first token after " +
+			at.Format(time.RFC3339) + ", run `fanfold token create` before you expose this one"
+	}
+	var names []string
+	for _, t := range all[:min(len(all), maxNamedTokens)] {
+		names = append(names, output.OneLine(t.Name))
+	}
+	if more := len(all) - len(names); more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Sprintf("warning: tokens that were revoked after %s are valid again, and those created since are not: "+
+		"check `fanfold token list`, and repeat each `fanfold token revoke`; the restored tokens are %s",
+		at.Format(time.RFC3339), strings.Join(names, ", "))
 }
 
 func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
@@ -139,9 +168,10 @@ func readBackup(
 	if p.cluster != "" {
 		notFound += " of cluster " + p.cluster
 	}
-	snapshotOnly := name != "" && until.IsZero()
-	if name == "" {
-		if name, err = p.choose(ctx, v, until); err != nil {
+	named := name != ""
+	if !named {
+		selection := backupstore.Selection{Cluster: p.cluster, Until: until, OneCluster: p.oneCluster}
+		if name, err = v.Choose(ctx, selection); err != nil {
 			return nil, backupError(err)
 		} else if name == "" {
 			return nil, exit.Usagef("%s: %s", address, notFound)
@@ -149,37 +179,16 @@ func readBackup(
 		v.Note("reading %s and the changes after it", v.Path(name))
 	}
 	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
-		if !until.IsZero() && h.Taken.After(until) || p.cluster != "" && h.Cluster != p.cluster {
+		if !until.IsZero() && h.Taken.After(until) || named && p.cluster != "" && h.Cluster != p.cluster {
 			return exit.Usagef("%s: %s", address, notFound)
 		}
 		return use(h, snapshot, func(m *fsm.Machine) (time.Time, error) {
-			if snapshotOnly {
+			if named && until.IsZero() {
 				return h.Taken, nil
 			}
 			return v.Replay(ctx, m, h, until)
 		})
 	}))
-}
-
-// choose returns the backup to read from a directory, or "" if there is none. The newest one may be
-// of an empty cluster, which nodes bootstrapped after they lost their disks.
-func (p restorePoint) choose(ctx context.Context, v *backupstore.Vault, until time.Time) (string, error) {
-	clusters, err := v.Clusters(ctx, until)
-	if err != nil {
-		return "", err
-	}
-	if p.cluster != "" {
-		if i := slices.IndexFunc(clusters, func(c backupstore.Latest) bool { return c.Cluster == p.cluster }); i >= 0 {
-			return clusters[i].Name, nil
-		}
-		return "", nil
-	}
-	if err := v.Mixed(clusters); err != nil && p.oneCluster {
-		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
-	} else if err != nil {
-		v.Note("warning: %v; using the newest backup, unless you set --cluster ID", err)
-	}
-	return v.Newest(ctx, until)
 }
 
 // backupError chooses the exit code of a backup that cannot be read.

@@ -1,0 +1,221 @@
+package backupstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// Backup is a full backup in a repository.
+type Backup struct {
+	Name string
+	backup.Header
+	Bytes int64 // stored size
+
+	// stopped marks a backup of a stopped node's disk. Its file's header has no Cluster and Index,
+	// so they come from its content, and stay zero if that cannot be read.
+	stopped bool
+	// err is why the header cannot be read. Taken is then the time in a dated name, or else zero.
+	err error
+}
+
+// backupPattern matches the names of the backups that belong to a repository: the dated ones, and
+// those that an operator has named alike.
+const backupPattern = "fanfold-*Z.backup"
+
+// catalog returns the repository's backups, oldest first. It includes the unreadable ones.
+func (v *Vault) catalog(ctx context.Context) ([]Backup, error) {
+	all, pruned, err := v.listBackups(ctx)
+	if pruned && err == nil { // the process that pruned has written a backup, which the listing may lack
+		all, _, err = v.listBackups(ctx)
+	}
+	sortBackups(all)
+	return all, err
+}
+
+// listBackups also reports whether a listed backup was deleted before it could be read.
+func (v *Vault) listBackups(ctx context.Context) (all []Backup, pruned bool, err error) {
+	for f, err := range v.store.List(ctx, "fanfold-") {
+		if err != nil {
+			return nil, false, err
+		}
+		if match, _ := path.Match(backupPattern, f.Name); !match { // the pattern is valid
+			continue
+		}
+		b := v.describe(ctx, f.Name)
+		b.Bytes = f.Size
+		switch {
+		case ctx.Err() != nil:
+			return nil, false, ctx.Err()
+		case transient(b.err):
+			return nil, false, b.err
+		case errors.Is(b.err, fs.ErrNotExist):
+			pruned = true
+		default:
+			all = append(all, b)
+		}
+	}
+	return all, pruned, nil
+}
+
+func (v *Vault) describe(ctx context.Context, name string) Backup {
+	b := Backup{Name: name}
+	b.Header, b.err = v.header(ctx, name, backup.State)
+	if b.err == nil && b.Cluster == "" {
+		b.stopped = true
+		err := v.Read(ctx, name, backup.State, func(_ backup.Header, snapshot io.Reader) (err error) {
+			b.Cluster, b.Index, err = fsm.PeekSnapshot(snapshot)
+			return err
+		})
+		if !corrupt(err) && !errors.Is(err, fsm.ErrSnapshot) { // restoring it reports those
+			b.err = err
+		}
+	}
+	if b.err != nil {
+		at, _ := parseDated(name)
+		return Backup{Name: name, Header: backup.Header{Taken: at}, err: b.err}
+	}
+	return b
+}
+
+// header reads a file's header, which needs no key.
+func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
+	err = v.read(ctx, name, func(f io.Reader) (err error) {
+		if h, _, err = kind.NewReader(f, nil); err != nil && !errors.Is(err, backup.ErrKey) {
+			return fmt.Errorf("%s: %w", v.Path(name), err)
+		}
+		return nil
+	})
+	return h, err
+}
+
+// sortBackups sorts backups from oldest to newest. Names say nothing, because operators choose
+// them, and clocks go backwards, so the log index orders the backups of one cluster. Only the time
+// can order the rest: different clusters, and backups from nodes that sent no index. So all are
+// sorted by time, and then each cluster's are sorted by index among the places that they occupy.
+func sortBackups(all []Backup) {
+	slices.SortFunc(all, func(a, b Backup) int { return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Name, b.Name)) })
+	places := map[string][]int{}
+	for i, b := range all {
+		if b.Index > 0 {
+			places[b.Cluster] = append(places[b.Cluster], i)
+		}
+	}
+	for _, at := range places {
+		var own []Backup
+		for _, i := range at {
+			own = append(own, all[i])
+		}
+		slices.SortStableFunc(own, func(a, b Backup) int { return cmp.Compare(a.Index, b.Index) })
+		for n, i := range at {
+			all[i] = own[n]
+		}
+	}
+}
+
+// storeFailure returns the first error that is the store's, and says nothing about the file.
+func storeFailure(all []Backup) error {
+	for _, b := range all {
+		if b.err != nil && !errors.Is(b.err, backup.ErrDamaged) && !archived(b.err) {
+			return b.err
+		}
+	}
+	return nil
+}
+
+// filter returns the backups for which match is true, in the same order.
+func filter(all []Backup, match func(Backup) bool) []Backup {
+	return slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !match(b) })
+}
+
+// Selection says which backup to restore.
+type Selection struct {
+	Cluster    string    // "" for the cluster with the newest backup
+	Until      time.Time // unless zero, later backups are ignored
+	OneCluster bool      // without Cluster, reject a choice between clusters instead of warning
+}
+
+// Choose returns the name of the newest selected backup, or "" if there is none. It fails or warns
+// whenever that may not be the backup that the caller expects.
+func (v *Vault) Choose(ctx context.Context, s Selection) (string, error) {
+	all, err := v.catalog(ctx)
+	if err = cmp.Or(err, storeFailure(all)); err != nil {
+		return "", err
+	}
+	candidates := filter(all, func(b Backup) bool {
+		known := b.err == nil || !b.Taken.IsZero()
+		return known && (s.Until.IsZero() || !b.Taken.After(s.Until)) && (s.Cluster == "" || b.Cluster == s.Cluster)
+	})
+	// The newest backup may be of an empty cluster, which nodes bootstrapped after they lost their
+	// disks.
+	if err := v.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil && s.OneCluster {
+		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
+	}
+	if len(candidates) == 0 {
+		v.warnOfUnreadable(all)
+		return "", nil
+	}
+	chosen := candidates[len(candidates)-1]
+	if chosen.err != nil {
+		return "", chosen.err
+	}
+	v.warnOfUnreadable(all)
+	if err := v.mixed(all); err != nil && s.Cluster == "" {
+		v.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID", err, chosen.Cluster)
+	}
+	for _, b := range all {
+		if b.Cluster == chosen.Cluster && b.Index > 0 && b.Index < chosen.Index && b.Taken.After(chosen.Taken) {
+			v.Note("warning: %s is dated later than %s but has fewer log entries, so it counts as older: "+
+				"a clock was wrong, or the nodes' disks were rolled back", v.Path(b.Name), v.Path(chosen.Name))
+			break
+		}
+	}
+	return chosen.Name, nil
+}
+
+func (v *Vault) warnOfUnreadable(all []Backup) {
+	if found := filter(all, func(b Backup) bool { return archived(b.err) }); len(found) > 0 {
+		v.Note("warning: archived backups cannot be read and are ignored: %d, up to %s",
+			len(found), v.Path(found[len(found)-1].Name))
+	}
+	if found := filter(all, func(b Backup) bool { return errors.Is(b.err, backup.ErrDamaged) }); len(found) > 0 {
+		v.Note("warning: files without a valid backup header are ignored: %d, up to %s",
+			len(found), v.Path(found[len(found)-1].Name))
+	}
+}
+
+// WarnIfMixed warns if the repository has backups of several clusters.
+func (v *Vault) WarnIfMixed(ctx context.Context) {
+	all, _ := v.catalog(ctx) // write-only credentials cannot list
+	if err := v.mixed(all); err != nil {
+		v.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
+	}
+}
+
+// mixed returns an error that describes the backups' clusters if there is more than one.
+func (v *Vault) mixed(all []Backup) error {
+	var each []string
+	seen := map[string]bool{"": true}
+	for _, b := range slices.Backward(all) {
+		if !seen[b.Cluster] {
+			seen[b.Cluster] = true
+			each = append(each, fmt.Sprintf("cluster %s, last backed up at %s with %d log entries applied",
+				b.Cluster, b.Taken.Format(time.RFC3339), b.Index))
+		}
+	}
+	if len(each) < 2 {
+		return nil
+	}
+	return fmt.Errorf("%s contains backups of %d different clusters: %s", v.Path(""), len(each), strings.Join(each, "; "))
+}

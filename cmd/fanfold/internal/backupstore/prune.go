@@ -1,0 +1,187 @@
+package backupstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+)
+
+// RemoveOld keeps the backup that the caller has just written and the keep-1 before it, and deletes
+// that cluster's older dated backups. It then deletes the cluster's segments, and the file copies,
+// that no remaining backup needs.
+//
+// It deletes nothing of other clusters: nodes that have all lost their disks bootstrap a new, empty
+// cluster, whose backups must not displace the ones that are needed for recovery.
+func (v *Vault) RemoveOld(ctx context.Context, written Backup, keep int) error {
+	all, err := v.catalog(ctx)
+	if err = cmp.Or(err, storeFailure(all)); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(all, func(b Backup) bool { return b.Name == written.Name })
+	if at < 0 {
+		v.Note("%s has already been deleted, so no older backup is", v.Path(written.Name))
+		return nil
+	}
+	if all[at].err != nil || !all[at].Taken.Equal(written.Taken) {
+		return fmt.Errorf("%s is no longer the backup that was written: take another", v.Path(written.Name))
+	}
+	p := v.planPruning(all, at, keep)
+	for _, b := range p.expired {
+		if err := v.store.Remove(ctx, b.Name); err != nil {
+			return err
+		}
+		v.Note("removed %s", v.Path(b.Name))
+	}
+	v.noteSpared(p)
+	if p.unreadable != nil {
+		v.Note("keeping old changes and files, because a backup's header is unreadable: %v", p.unreadable)
+		return nil
+	}
+	if err := v.removeSegments(ctx, all[at].Cluster, p.lowestIndex); err != nil {
+		return err
+	}
+	// Copies do not record which cluster needs them, and one cluster writes tombstones for the files
+	// of another that has a different data store. An archived backup may be another cluster's.
+	if p.foreign > 0 || p.archived > 0 {
+		return nil
+	}
+	return v.removeGone(ctx, p.earliest)
+}
+
+// pruning is the plan of one RemoveOld.
+type pruning struct {
+	expired []Backup // to delete
+
+	// The cluster's remaining backups need the changes after lowestIndex, and the files that
+	// existed at earliest or later.
+	lowestIndex uint64
+	earliest    time.Time
+	// unreadable is the error of a backup that is recent enough to be kept. It may need anything.
+	unreadable error
+
+	// The rest describes backups that are never deleted.
+	pinned                     *Backup // the cluster's oldest that is older than all those to keep
+	foreign, archived, damaged int
+}
+
+// planPruning decides what to delete from a catalog in which all[at] has just been written. Backups
+// that are ordered after it stay, and do not count: they are another process's to prune, or their
+// headers are misleading, and then they must not displace the current ones.
+func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
+	written := all[at]
+	p := pruning{lowestIndex: written.Index, earliest: written.Taken}
+	kept := 1
+	for i, b := range slices.Backward(all) {
+		_, dated := parseDated(b.Name)
+		recent := i > at || kept < keep
+		switch {
+		case i == at:
+			continue
+		case b.err != nil && dated && recent:
+			p.unreadable = b.err
+			continue
+		case archived(b.err):
+			p.archived++
+			continue
+		case b.err != nil:
+			p.damaged++
+			continue
+		case b.Cluster != written.Cluster || b.Cluster == "":
+			p.foreign++
+			continue
+		}
+		// A stopped node's disk may have entries that no other backup has, or lack some, so the two
+		// kinds do not replace each other.
+		prunable := dated && b.stopped == written.stopped && !v.isLink(b.Name)
+		switch {
+		case prunable && !recent:
+			p.expired = append(p.expired, b)
+			continue
+		case prunable && i < at:
+			kept++
+		case !recent:
+			p.pinned = &b
+		}
+		p.lowestIndex = min(p.lowestIndex, b.Index)
+		if b.Taken.Before(p.earliest) {
+			p.earliest = b.Taken
+		}
+	}
+	return p
+}
+
+// noteSpared explains why the repository holds more than was asked for.
+func (v *Vault) noteSpared(p pruning) {
+	if p.foreign > 0 {
+		v.Note("backups in %s from another cluster are not deleted automatically: %d; "+
+			"neither are its changes, nor any copied job files", v.Path(""), p.foreign)
+	}
+	if p.archived > 0 {
+		v.Note("archived backups in %s are not deleted automatically, so let a lifecycle rule expire them: %d",
+			v.Path(""), p.archived)
+	}
+	if p.damaged > 0 {
+		v.Note("files in %s without a valid backup header are not deleted automatically: %d", v.Path(""), p.damaged)
+	}
+	if p.pinned != nil {
+		v.Note("%s is not deleted automatically, and keeps all later changes and job files: "+
+			"move it elsewhere to free them", v.Path(p.pinned.Name))
+	}
+}
+
+// removeSegments deletes a cluster's segments that end at or before the given index.
+func (v *Vault) removeSegments(ctx context.Context, cluster string, upTo uint64) error {
+	if cluster == "" {
+		return nil
+	}
+	segments, err := v.segments(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	for _, p := range segments {
+		if p.last > upTo || v.isLink(p.name()) {
+			continue
+		}
+		if err := v.store.Remove(ctx, p.name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeGone deletes the copies and tombstones of files that disappeared before the given time.
+func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
+	v.copyMu.Lock()
+	defer v.copyMu.Unlock()
+	v.copies = nil
+	gone, err := filesIn(ctx, v.store, goneDir)
+	if err != nil {
+		return err
+	}
+	for name := range gone {
+		err := v.removeCopy(ctx, name, before)
+		if err != nil && !archived(err) && !errors.Is(err, errForeign) && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeCopy deletes a copy and its tombstone if that is older than the given time.
+func (v *Vault) removeCopy(ctx context.Context, name string, before time.Time) error {
+	tombstone, err := v.ownHeader(ctx, goneDir, name)
+	if err != nil || !tombstone.Taken.Before(before) {
+		return err
+	}
+	if _, err = v.ownHeader(ctx, filesDir, name); err == nil {
+		err = v.store.Remove(ctx, filesDir+name)
+	}
+	if err != nil && !errors.Is(err, errForeign) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return v.store.Remove(ctx, goneDir+name)
+}
