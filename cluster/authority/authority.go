@@ -216,7 +216,10 @@ func newCA() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	template.Subject = pkix.Name{CommonName: caNamePrefix + template.NotBefore.UTC().Format(time.DateOnly), Organization: []string{"Fanfold"}}
+	template.Subject = pkix.Name{
+		CommonName:   caNamePrefix + template.NotBefore.UTC().Format(time.DateOnly),
+		Organization: []string{"Fanfold"},
+	}
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)

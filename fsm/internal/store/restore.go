@@ -66,8 +66,8 @@ func readMeta(r *bufio.Reader) (w SnapshotMeta, err error) {
 	return w, nil
 }
 
-// PeekState returns the machine record of a snapshot, which is its first key, or nil if it has none.
-// It does not verify the rest.
+// PeekState returns the machine record of a snapshot, which is its first key, or nil if it has
+// none. It does not verify the rest.
 func PeekState(from io.Reader) (state []byte, err error) {
 	defer record.Catch(&err)
 	r := bufio.NewReader(from)

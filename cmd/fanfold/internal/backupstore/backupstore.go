@@ -7,8 +7,8 @@
 //	files/NAME, gone/NAME        copies of the jobs' files, and their tombstones (files.go)
 //
 // Every file is written atomically and is never modified. Package backup defines the file formats.
-// The directory may also hold an operator's files and other clusters' backups, so nothing is deleted
-// for its location alone (prune.go).
+// The directory may also hold an operator's files and other clusters' backups, so nothing is
+// deleted for its location alone (prune.go).
 package backupstore
 
 import (

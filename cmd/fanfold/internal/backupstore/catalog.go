@@ -217,5 +217,6 @@ func (v *Vault) mixed(all []Backup) error {
 	if len(each) < 2 {
 		return nil
 	}
-	return fmt.Errorf("%s contains backups of %d different clusters: %s", v.Path(""), len(each), strings.Join(each, "; "))
+	return fmt.Errorf("%s contains backups of %d different clusters: %s",
+		v.Path(""), len(each), strings.Join(each, "; "))
 }

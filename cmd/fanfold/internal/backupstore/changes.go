@@ -44,7 +44,8 @@ func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, er
 
 func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.Change) (size int64, err error) {
 	p := segment{cluster, all[0].Index, all[len(all)-1].Index}
-	return v.write(ctx, p.name(), backup.Changes, backup.Header{Cluster: cluster, Taken: time.Now().UTC()}, func(w io.Writer) error {
+	h := backup.Header{Cluster: cluster, Taken: time.Now().UTC()}
+	return v.write(ctx, p.name(), backup.Changes, h, func(w io.Writer) error {
 		var b []byte
 		for _, c := range all {
 			b = c.Append(b[:0])

@@ -200,7 +200,8 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 		return err
 	}
 	defer f.Close()
-	_, err = v.write(ctx, filesDir+e.Name, backup.File, backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}, func(w io.Writer) error {
+	h := backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}
+	_, err = v.write(ctx, filesDir+e.Name, backup.File, h, func(w io.Writer) error {
 		return copyExact(w, f, e.Size)
 	})
 	return err
@@ -225,7 +226,7 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	for name := range copies {
 		if err := v.readFile(ctx, name, io.Discard); corrupt(err) {
-			return 0, exit.With(exit.Corruption, "move that file away: the next backup with --files copies it again", err)
+			return 0, exit.With(exit.Corruption, "move it away: the next backup with --files copies it again", err)
 		} else if err != nil {
 			return 0, err
 		}

@@ -126,7 +126,8 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name str
 	if err != nil {
 		return err
 	}
-	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(written.Name), output.Bytes(written.Bytes), from)
+	to.Note("%s: %s, %s; check it with `fanfold backup verify`",
+		to.Path(written.Name), output.Bytes(written.Bytes), from)
 	if name == "" {
 		to.WarnIfMixed(ctx)
 	}
@@ -177,8 +178,9 @@ func backupOfDisk(
 		return written, "", exit.With(exit.Conflict,
 			"stop that node permanently, or omit --data to back up the running cluster", err)
 	}
-	return written, fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
-		"writes that reached only the lost disks are not included", data, w.Index, w.Term), cli.NodeError(err)
+	from = fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
+		"writes that reached only the lost disks are not included", data, w.Index, w.Term)
+	return written, from, cli.NodeError(err)
 }
 
 const minKeyBytes, maxKeyBytes = 8, 64 << 10

@@ -13,16 +13,17 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// checkBackupTarget examines the file that `fanfold backup FILE` is about to replace. The user named
-// it, so replacing something other than a backup only warns, unless the loss would make backups or
-// the cluster unusable. name is "" for a directory, in which nothing is replaced.
+// checkBackupTarget examines the file that `fanfold backup FILE` is about to replace. The user
+// named it, so replacing something other than a backup only warns, unless the loss would make
+// backups or the cluster unusable. name is "" for a directory, in which nothing is replaced.
 func checkBackupTarget(ctx context.Context, to *backupstore.Vault, name, keyFile, tlsDir string) error {
 	if name == "" {
 		return nil
 	}
 	path := to.Path(name)
 	refuse := func(what string) error {
-		return exit.With(exit.Usage, "give the backup another name", fmt.Errorf("%s is %s, and is not replaced", path, what))
+		return exit.With(exit.Usage, "give the backup another name",
+			fmt.Errorf("%s is %s, and is not replaced", path, what))
 	}
 	var target os.FileInfo
 	if to.Dir != "" {
