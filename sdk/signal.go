@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"reflect"
 	"sync"
 	"time"
@@ -259,7 +260,8 @@ type Link[T any] struct {
 	// Within is how long the link is valid. It also expires when the job finishes. Default: a week.
 	Within time.Duration
 	// At is the public base URL of a node or proxy, such as https://jobs.example.org.
-	// Default: the client's first address.
+	// Default: the client's first address. An embedded node without a port has none that works, so
+	// Link then logs a warning.
 	At string
 }
 
@@ -309,6 +311,13 @@ func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l 
 	}, nil)
 	if err != nil {
 		return "", err
+	}
+	// Port 0 is the placeholder of an embedded node that does not listen. The log must not get the
+	// link itself, which is a secret.
+	if u, err := url.Parse(address); err == nil && u.Port() == "0" {
+		c.log.Warn("nobody can open this approval link: set Link.At to the public URL of your application, "+
+			"and serve the embedded node's ApprovalLinks at answer/ below it",
+			"signal", signal, "job", job, "address", u.Host)
 	}
 	return address, nil
 }

@@ -40,8 +40,9 @@ func (d *dashboard) createLink(w http.ResponseWriter, r *http.Request) {
 // includes a proxy's path prefix.
 func externalURL(r *http.Request) string {
 	if page, err := url.Parse(r.Referer()); err == nil && page.Host == r.Host {
-		if before, _, ok := strings.Cut(page.Path, Path); ok {
-			return page.Scheme + "://" + page.Host + before
+		// The prefix itself may contain Path.
+		if at := strings.LastIndex(page.EscapedPath(), Path); at >= 0 {
+			return page.Scheme + "://" + page.Host + page.EscapedPath()[:at]
 		}
 	}
 	if r.TLS != nil {

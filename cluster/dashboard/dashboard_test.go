@@ -860,6 +860,7 @@ func TestLinks_AreOfThePlaceWhereTheBrowserIs(t *testing.T) {
 	for _, c := range []struct{ referer, want string }{
 		{"", "http://example.com"}, {"http://example.com/ui/job?id=1", "http://example.com"}, {"https://example.com/jobs/ui/job", "https://example.com/jobs"},
 		{"https://other.example/ui/job", "http://example.com"},
+		{"https://example.com/ui/a%3Fb/ui/job", "https://example.com/ui/a%3Fb"},
 	} {
 		r := httptest.NewRequest("POST", "/ui/do", nil)
 		r.Header.Set("Referer", c.referer)

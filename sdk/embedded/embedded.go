@@ -53,7 +53,8 @@ type Config struct {
 type Node struct {
 	node      *cluster.Node
 	client    *sdk.Client
-	dashboard *dashboard
+	dashboard *proxy
+	links     *proxy
 	network   *network
 
 	life context.Context // ends when the node has failed, or is to stop
@@ -93,7 +94,16 @@ func (n *Node) Client() *sdk.Client { return n.client }
 //	mux.Handle("/fanfold/", requireAdmin(node.Dashboard()))
 //
 // Whoever reaches it can read and change every job, unless the node has tokens.
+//
+// After the segment answer, or ui/assets, it serves only approval links and static files. If your
+// prefix contains those segments, remove it with [http.StripPrefix]; it cannot end with them.
 func (n *Node) Dashboard() http.Handler { return n.dashboard }
+
+// ApprovalLinks returns a handler that serves the pages of approval links and nothing else, so it
+// needs no login. Mount it at answer/ below the URL in [sdk.Link.At]:
+//
+//	mux.Handle("/fanfold/answer/", node.ApprovalLinks()) // At: "https://example.org/fanfold"
+func (n *Node) ApprovalLinks() http.Handler { return n.links }
 
 // Backup writes a consistent backup for `fanfold restore`, while jobs keep running. It is not
 // encrypted.

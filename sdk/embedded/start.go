@@ -117,7 +117,8 @@ func (n *Node) connect(cfg Config) (err error) {
 		return err
 	}
 	link.Supervise(n.client, n.supervise)
-	n.dashboard = newDashboard(n.network, cfg.Logger)
+	n.dashboard = newProxy(n.network, cfg.Logger, dashboardTarget)
+	n.links = newProxy(n.network, cfg.Logger, linkTarget)
 	context.AfterFunc(n.life, n.disconnect)
 	return nil
 }

@@ -1,0 +1,108 @@
+package embedded
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	pages "github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// The handlers do not know the prefix under which they are mounted, and routers differ in whether
+// they strip it. So the end of a path selects what is served. That alone would let anyone append
+// ui/jobs to a path that the application exempts from its login. Therefore a path that anything in
+// front of the handler might have read as a link's or an asset's never leads to a page.
+
+const assetsPath = pages.Path + "assets/"
+
+// maxDecodings is how many layers of percent-encoding are removed from a path. Each proxy or router
+// may remove one.
+const maxDecodings = 4
+
+var percentEncoded = regexp.MustCompile(`%[[:xdigit:]]{2}`)
+
+// linkTarget returns the node's path for the approval link that the last segment of a request's
+// path names, or "" if there is no such segment.
+func linkTarget(r *http.Request) string {
+	_, name := path.Split(path.Clean("/" + r.URL.Path))
+	if name == "" {
+		return ""
+	}
+	return wire.AnswerPath + name
+}
+
+// dashboardTarget returns the node's path for a request to the dashboard, or "" if there is none.
+func dashboardTarget(r *http.Request) string {
+	clean := path.Clean("/" + r.URL.Path)
+	dir, name := path.Split(clean)
+	isRoot := r.URL.Path == "" || strings.HasSuffix(r.URL.Path, "/")
+	switch {
+	case !isRoot && strings.HasSuffix(dir, wire.AnswerPath):
+		return wire.AnswerPath + name
+	case !isRoot && strings.HasSuffix(dir, assetsPath):
+		return assetsPath + name
+	case mayBeExempt(r):
+		return ""
+	case isRoot && strings.HasSuffix(clean+"/", pages.Path):
+		return pages.Path
+	case isRoot:
+		return "/"
+	case strings.HasSuffix(dir, pages.Path):
+		return pages.Path + name
+	}
+	return ""
+}
+
+// mayBeExempt reports whether a request may have passed the application's login as one for an
+// approval link or an asset.
+func mayBeExempt(r *http.Request) bool {
+	routed, ok := segments(r.URL.Path)
+	if !ok || hasPublicSegment(routed, 0) {
+		return true
+	}
+	// The login may have seen the path before a router cleaned it or stripped a prefix.
+	original, err := url.ParseRequestURI(cmp.Or(r.RequestURI, r.URL.RequestURI()))
+	if err != nil {
+		return true
+	}
+	sent, ok := segments(original.Path)
+	// The application chose the prefix that it strips, so only the last segment of that counts.
+	return !ok || hasPublicSegment(sent, max(0, len(sent)-len(routed)-1))
+}
+
+// hasPublicSegment reports whether a segment at or after from is answer, or assets after ui.
+func hasPublicSegment(segments []string, from int) bool {
+	for i := from; i < len(segments); i++ {
+		if strings.EqualFold(segments[i], "answer") {
+			return true
+		}
+		if i > 0 && strings.EqualFold(segments[i-1], "ui") && strings.EqualFold(segments[i], "assets") {
+			return true
+		}
+	}
+	return false
+}
+
+// segments splits a path as the most lenient proxy would: fully decoded, at slashes and
+// backslashes, and without parameters or empty segments. ok is false if the path has a dot segment
+// or too many layers of encoding. No browser sends either, and its readers would disagree.
+func segments(p string) (all []string, ok bool) {
+	for range maxDecodings {
+		p = percentEncoded.ReplaceAllStringFunc(p, func(code string) string {
+			decoded, _ := url.PathUnescape(code) // the pattern matches only valid codes
+			return decoded
+		})
+	}
+	for segment := range strings.FieldsFuncSeq(p, func(r rune) bool { return r == '/' || r == '\\' }) {
+		segment, _, _ = strings.Cut(segment, ";")
+		if segment != "" {
+			all = append(all, segment)
+		}
+	}
+	return all, !percentEncoded.MatchString(p) && !slices.Contains(all, ".") && !slices.Contains(all, "..")
+}
