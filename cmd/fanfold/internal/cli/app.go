@@ -57,7 +57,10 @@ func (a *App) Install(root *cobra.Command) {
 	}
 	// This fails only if the flag already has a completion.
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
-	root.PersistentPreRunE = func(*cobra.Command, []string) error { return output.Format(a.Format).Check() }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		a.warnOfEmptyFlags(cmd)
+		return output.Format(a.Format).Check()
+	}
 }
 
 // Printer returns a printer for the format selected by -o.

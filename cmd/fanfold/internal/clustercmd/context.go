@@ -70,6 +70,8 @@ func contextSetCmd(a *cli.App) *cobra.Command {
 		Short:   "Create or update a context; the first one becomes current",
 		Example: cli.Examples("fanfold context set prod --address 10.0.0.1:7400,10.0.0.2:7400 --tls certs/alice"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
+		Long: "Creates a context, or changes the given settings of one. --tls '' and --token '' clear those\n" +
+			"settings. The first context becomes the current one.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {

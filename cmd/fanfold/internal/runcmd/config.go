@@ -28,6 +28,7 @@ const (
 	settingVariable = fileVariable + "_"
 	configFlag      = "config"
 	maxConfigBytes  = 1 << 20
+	fromDefault     = "default" // the source of a setting that nothing has set
 )
 
 // Setting is a server flag with its value and the source of that value.
@@ -104,11 +105,22 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 	for _, name := range names {
 		source := from[name]
 		if source == "" {
-			source = "default"
+			source = fromDefault
 		}
 		all = append(all, Setting{name, strings.Trim(flags.Lookup(name).Value.String(), "[]"), source})
 	}
 	return all, nil
+}
+
+// warnOfEmptyVariables warns about each variable that is set but empty, unless its setting has a
+// value from elsewhere. A configuration file needs no such check, because it rejects empty values.
+func warnOfEmptyVariables(a *cli.App, settings []Setting) {
+	for _, s := range settings {
+		variable := variableOf(s.Name)
+		if value, set := os.LookupEnv(variable); set && value == "" && s.From == fromDefault {
+			a.WarnEmpty(variable, "server", s.Name)
+		}
+	}
 }
 
 func unknownKey(name string, known []string) error {
@@ -198,6 +210,7 @@ func configPrintCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnOfEmptyVariables(a, all)
 			return a.Printer().Value(all, func(rows *output.Rows) {
 				rows.Add("SETTING", "VALUE", "FROM")
 				for _, s := range all {

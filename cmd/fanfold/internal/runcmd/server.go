@@ -42,9 +42,11 @@ func serverCmd(a *cli.App) *cobra.Command {
 		),
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := resolveSettings(cmd.Flags(), names); err != nil {
+			settings, err := resolveSettings(cmd.Flags(), names)
+			if err != nil {
 				return err
 			}
+			warnOfEmptyVariables(a, settings)
 			if err := cli.Required(cmd, "id", "data"); err != nil {
 				return err
 			}
