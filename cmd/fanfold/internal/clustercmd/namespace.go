@@ -1,10 +1,7 @@
 package clustercmd
 
 import (
-	"bufio"
 	"fmt"
-	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -210,14 +207,9 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 				"namespace %s has %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches\n",
 				args[0], n.GetUnfinishedJobs(), n.GetEndedJobs(), n.GetSchedules(), n.GetWebhooks(), n.GetBatches())
 			if !confirmed {
-				fmt.Fprint(a.Err, "all of it will be deleted permanently; type the namespace's name to confirm: ")
-				line, err := bufio.NewReader(io.LimitReader(a.In, 1024)).ReadString('\n')
-				if strings.TrimSpace(line) != args[0] {
-					if err != nil {
-						fmt.Fprintln(a.Err)
-					}
-					return exit.With(exit.Usage, "use --yes to skip the confirmation",
-						fmt.Errorf("the name does not match: nothing was deleted"))
+				const prompt = "all of it will be deleted permanently; type the namespace's name to confirm: "
+				if err := a.Confirm(cmd.Context(), prompt, args[0], "nothing was deleted"); err != nil {
+					return err
 				}
 			}
 			client, err := a.Client()

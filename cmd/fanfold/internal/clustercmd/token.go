@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -58,6 +59,8 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			}
 			if validity > 0 {
 				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
+			} else if cmd.Flags().Changed("expires-in") {
+				a.Note("warning: --expires-in is 0, so the token never expires")
 			}
 			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
 				return err
@@ -106,19 +109,61 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 }
 
 func tokenRevokeCmd(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:     "revoke NAME",
+	var confirmed bool
+	cmd := &cobra.Command{
+		Use:     "revoke NAME [--yes]",
 		Short:   "Revoke a token, effective within seconds",
 		Example: cli.Examples("fanfold token revoke ci"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
+		Long: `Revokes a token, effective within seconds. Revoking the last token turns off authentication:
+anyone who can reach the cluster then has full access. On a terminal, the command asks first;
+elsewhere it only warns. To replace the last token, create another admin token before you revoke it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken,
-				&apiv1.DeleteTokenRequest{Name: args[0]})
-			return a.Done(err, "token %s revoked", args[0])
+			return revokeToken(cmd.Context(), a, args[0], !confirmed && a.Interactive())
 		},
 	}
+	cmd.Flags().BoolVar(&confirmed, "yes", false, "skip the confirmation prompt for the last token")
+	return cmd
+}
+
+// revokeToken revokes a token, and warns if it was the last. With ask, the user must confirm that.
+func revokeToken(ctx context.Context, a *cli.App, name string, ask bool) error {
+	client, err := a.Client()
+	if err != nil {
+		return err
+	}
+	before, err := listTokens(ctx, client)
+	if err != nil && ask { // it may be the last token
+		return err
+	}
+	last := len(before) == 1 && before[0].GetName() == name
+	if last && ask {
+		a.Note("%s is the last token: without it, anyone who can reach the cluster has full access", name)
+		const prompt = "type the token's name to turn off authentication: "
+		if err := a.Confirm(ctx, prompt, name, "nothing was revoked"); err != nil {
+			return err
+		}
+	}
+	request := &apiv1.DeleteTokenRequest{Name: name}
+	if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.DeleteToken, request); err != nil {
+		return err
+	}
+	a.Note("token %s revoked", name)
+	if !last { // the first list may have failed, or someone may have revoked the others since
+		after, err := listTokens(ctx, client)
+		last = err == nil && len(after) == 0
+	}
+	if last {
+		a.Note("warning: that was the last token, so authentication is off: anyone who can reach the cluster has " +
+			"full access until you run `fanfold token create NAME --role admin`")
+	}
+	return nil
+}
+
+// listTokens returns the cluster's tokens. It gives up early, because its callers have other work.
+func listTokens(ctx context.Context, client *apiclient.Client) ([]*apiv1.Token, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListTokens, &apiv1.ListTokensRequest{})
+	return answer.GetTokens(), err
 }
