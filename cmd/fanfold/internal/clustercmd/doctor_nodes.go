@@ -51,8 +51,17 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 		return all
 	}
 	identities, foreign := checkIdentities(survey)
+	probes := nodeProbes(survey)
+	hasTokens := slices.ContainsFunc(probes, requiresToken)
+	if !hasTokens && len(foreign) == 0 && newest.GetLeaderId() != "" { // every node may be ignoring them
+		tokens, _ := listTokens(ctx, client) // other checks report a cluster that does not respond
+		hasTokens = len(tokens) > 0
+	}
 	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)},
-		checkSafeguards(newest, nodeProbes(survey)))
+		checkSafeguards(newest, probes, hasTokens))
+	if hasTokens {
+		all = append(all, checkIgnoredTokens(probes)...)
+	}
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}

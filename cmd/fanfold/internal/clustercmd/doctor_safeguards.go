@@ -13,7 +13,7 @@ import (
 const maxBackupAge = 48 * time.Hour
 
 // checkSafeguards warns about what a cluster on network addresses lacks for production.
-func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe) (all []Finding) {
+func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe, hasTokens bool) (all []Finding) {
 	g := s.GetSafeguards()
 	if g == nil || !slices.ContainsFunc(s.GetNodes(), onNetwork) {
 		return nil
@@ -21,7 +21,7 @@ func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe) (a
 	if g.GetCertificateExpiresMs() == 0 {
 		all = append(all, Finding{"TLS", Warn, "the nodes are on network addresses, without encryption", "see docs/security.md"})
 	}
-	if !g.GetTokens() {
+	if !hasTokens {
 		all = append(all, Finding{"tokens", Warn, "whoever can connect may do everything", "see docs/security.md"})
 	}
 	backedUp := func(p apiclient.Probe) bool {
@@ -29,6 +29,27 @@ func checkSafeguards(s *apiv1.ClusterStatusResponse, nodes []apiclient.Probe) (a
 	}
 	if !slices.ContainsFunc(nodes, backedUp) {
 		all = append(all, Finding{"backup", Warn, "no node has served one in the last two days, or since it started", "see docs/backup.md"})
+	}
+	return all
+}
+
+func requiresToken(p apiclient.Probe) bool { return p.Status.GetSafeguards().GetTokens() }
+
+// checkIgnoredTokens warns about each node that requires no token, in a cluster that has tokens.
+// One such node opens the whole cluster, because it forwards calls to the leader.
+func checkIgnoredTokens(nodes []apiclient.Probe) (all []Finding) {
+	for _, p := range nodes {
+		if p.Status.GetSafeguards() == nil || requiresToken(p) {
+			continue
+		}
+		f := Finding{
+			About: "tokens on " + p.Status.GetNodeId(), Result: Warn,
+			Says: "not required, although the cluster has tokens: it runs with --ignore-tokens, or lags behind",
+			Next: "restart it without --ignore-tokens, which lets whoever can connect do everything",
+		}
+		if !slices.Contains(all, f) { // several addresses may lead to one node
+			all = append(all, f)
+		}
 	}
 	return all
 }
