@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
 
@@ -21,6 +22,7 @@ func init() {
 	link.Describe = describeSubmission
 	link.Tasks = listTasks
 	link.Supervise = func(client any, s link.Supervisor) { client.(*Client).supervisor = s }
+	link.HTTPClient = func(client any) *http.Client { return client.(*Client).http }
 	link.DefaultLogger = warnings
 	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }

@@ -36,8 +36,8 @@ type Config struct {
 	// Listen is a host:port on which the node serves its API, without TLS, to the command line,
 	// other processes and incoming webhooks. Default: no port.
 	Listen string
-	// Client configures the node's client. Its addresses and transport are ignored. It needs a token
-	// once the node has any.
+	// Client configures the node's client. Its addresses and transport are ignored. Without a token
+	// it has full access, even if the node has tokens. With one, it has that token's role and scope.
 	Client sdk.ClientConfig
 	// MemoryBytes is the memory to which the node sizes its caches and queues, at least 128 MiB.
 	// Default: as for a server without a memory limit.
@@ -56,6 +56,9 @@ type Node struct {
 	dashboard *proxy
 	links     *proxy
 	network   *network
+	// ownerSecret admits client without a token. It exists only in memory, and the proxies never
+	// send it.
+	ownerSecret string
 
 	life context.Context // ends when the node has failed, or is to stop
 	end  context.CancelCauseFunc

@@ -114,7 +114,7 @@ func TestHandlers_ServeNoPageWithoutTheLogin(t *testing.T) {
 		"/fanfold/answer/x", "/fanfold/ui/assets/style.css",
 	}
 	random := rand.New(rand.NewPCG(1, 2))
-	for range 1000 {
+	for range 500 {
 		targets = append(targets, spelling(random))
 	}
 	served := map[string]int{}

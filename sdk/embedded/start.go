@@ -3,6 +3,7 @@ package embedded
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -35,6 +36,7 @@ func (n *Node) start(dir string, cfg Config) (err error) {
 	if n.network, err = listen(cfg.Listen, cfg.Logger); err != nil {
 		return err
 	}
+	n.ownerSecret = rand.Text()
 	if n.node, err = cluster.Open(n.nodeConfig(dir, cfg)); err != nil {
 		_ = n.network.listener.Close()
 		if errors.Is(err, cluster.ErrInUse) {
@@ -59,6 +61,7 @@ func (n *Node) nodeConfig(dir string, cfg Config) cluster.Config {
 		NodeID: nodeID, DataDir: dir, Logger: cfg.Logger, MemoryBytes: cfg.MemoryBytes, WebhookAllow: cfg.WebhookAllow,
 		HeartbeatTimeout: electionDelay, StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
 		APIListener: n.network.listener, APIAdvertise: address, RaftAdvertise: noAddress, BrowserHosts: []string{"localhost"},
+		OwnerSecret: n.ownerSecret,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.network.dial(ctx, "tcp", address)
 		},
@@ -115,6 +118,9 @@ func (n *Node) connect(cfg Config) (err error) {
 	c.Logger = cmp.Or(c.Logger, cfg.Logger)
 	if n.client, err = sdk.NewClient(c); err != nil {
 		return err
+	}
+	if c.Token == "" && c.WorkerToken == "" {
+		actAsOwner(n.client, n.ownerSecret)
 	}
 	link.Supervise(n.client, n.supervise)
 	n.dashboard = newProxy(n.network, cfg.Logger, dashboardTarget)
