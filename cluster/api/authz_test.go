@@ -7,7 +7,9 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
@@ -361,4 +363,34 @@ func TestAuthenticate_TheOwnerSecretCountsOnlyOnItsNode(t *testing.T) {
 			t.Errorf("%+v: %d %s", c, answer.Code, answer.Body)
 		}
 	}
+}
+
+func TestPeople_ALivePageEndsWhenItsUserIsNoLongerSignedIn(t *testing.T) {
+	w := newServerWorld(t)
+	synctest.Test(t, func(t *testing.T) {
+		users := proxied(t, "user:ann=read")
+		var open atomic.Bool
+		page := func(apiv1connect.FanfoldHandler) http.Handler {
+			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				open.Store(true)
+				<-r.Context().Done()
+				open.Store(false)
+			})
+		}
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/ui/jobs?live", nil)
+		r.RemoteAddr = "10.0.0.5:1"
+		r.Header.Set("X-User", "ann")
+		handler := New(w.leader, Config{PagesPath: "/ui/", Pages: page, People: users})
+		go handler.ServeHTTP(httptest.NewRecorder(), r)
+		time.Sleep(7 * time.Second)
+		synctest.Wait()
+		if !open.Load() {
+			t.Fatal("the page of a user who has signed in has ended")
+		}
+		users.Rules = nil // has the effect of an expired session
+		time.Sleep(7 * time.Second)
+		if open.Load() {
+			t.Error("the page is still updated")
+		}
+	})
 }
