@@ -28,6 +28,7 @@ func init() {
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
 	link.Context = detachedContext
 	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader] }
+	link.InTask = func(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
 	link.IsPermanent = func(err error) bool { return errors.As(err, new(*permanentError)) }
 }
 

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -48,11 +49,8 @@ type Shelf struct {
 	reuse Reuse
 }
 
-const (
-	cacheDir = "reuse/"
-	// settingsFile holds a cache's Reuse limits, so that any process can evict from it.
-	settingsFile = "settings"
-)
+// settingsFile holds a cache's Reuse limits, so that any process can evict from it.
+const settingsFile = "settings"
 
 // OpenShelf opens a cache, and evicts expired and excess results from all caches in the store.
 func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*Shelf, error) {
@@ -75,7 +73,7 @@ func newShelf(store Store, name string, reuse Reuse) *Shelf {
 		reuse.Version = executableHash()
 	}
 	reuse.Age, reuse.Bytes = cmp.Or(reuse.Age, shelfAge), cmp.Or(reuse.Bytes, shelfBytes)
-	return &Shelf{store, cacheDir + strings.ReplaceAll(name, "/", "_") + "/", reuse}
+	return &Shelf{store, storefiles.CacheDir + strings.ReplaceAll(name, "/", "_") + "/", reuse}
 }
 
 // executableHash returns a hash of the running executable. If it cannot be read, the result is a
@@ -164,7 +162,7 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 func invalidate(ctx context.Context, store Store, file string) error {
 	// Find the last dash, because the cache's name may contain dashes too.
 	end := strings.LastIndexByte(file, '-')
-	if end < 0 || !strings.HasPrefix(file, cacheDir) {
+	if end < 0 || !strings.HasPrefix(file, storefiles.CacheDir) || !storefiles.IsOwn(file[:end]) {
 		return nil
 	}
 	return store.Remove(ctx, file[:end])
@@ -181,9 +179,12 @@ type cacheEntry struct {
 func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 	var dir string
 	results := map[string]*cacheEntry{}
-	for e, err := range store.List(ctx, cacheDir) {
+	for e, err := range store.List(ctx, storefiles.CacheDir) {
 		if err != nil {
 			return err
+		}
+		if !storefiles.IsOwn(e.Name) {
+			continue
 		}
 		at := strings.LastIndexByte(e.Name, '/') + 1
 		if e.Name[:at] != dir {

@@ -8,11 +8,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
@@ -44,10 +46,8 @@ const (
 	largeCodec = "store"
 	largeWait  = 10 * time.Minute // for one value
 	sweepEvery = time.Hour
-
-	// Values are stored as large/DAYS/HASH, by their retention in days and the hash of their
-	// content.
-	largeDir = "large/"
+	// maxKeep is the most whole days that a time.Duration can express.
+	maxKeep = math.MaxInt64 / day * day
 )
 
 // Encode implements [sdk.Codec]. The cluster stores the store's address, as the key, and the file's
@@ -74,9 +74,9 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), largeWait)
 	defer cancel()
-	days := max(1, int((cmp.Or(l.Keep, largeKeep)+day-1)/day))
+	days := max(1, int((min(cmp.Or(l.Keep, largeKeep), maxKeep)-1)/day)+1)
 	sum := sha256.Sum256(doc)
-	name := largeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
+	name := storefiles.LargeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
 	if err := write(ctx, store, name, doc, true); err != nil {
 		return e, fmt.Errorf("write a large value to the store: %w", err)
 	}
@@ -96,7 +96,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	}
 	name := string(e.Data)
 	hash := name[strings.LastIndexByte(name, '/')+1:]
-	if !strings.HasPrefix(name, largeDir) || strings.Contains(name, "..") {
+	if !strings.HasPrefix(name, storefiles.LargeDir) || strings.Contains(name, "..") {
 		return nil, fmt.Errorf("%.100q names no place where a value can be stored", name)
 	}
 	store, err := openStore(e.Key)
@@ -140,12 +140,13 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	if !due {
 		return nil
 	}
-	for e, err := range store.List(ctx, largeDir) {
+	for e, err := range store.List(ctx, storefiles.LargeDir) {
 		if err != nil {
 			return err
 		}
-		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, largeDir), "/")
-		if n, err := strconv.Atoi(days); err != nil || now.Sub(e.Changed) < time.Duration(n)*day {
+		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, storefiles.LargeDir), "/")
+		n, err := strconv.Atoi(days)
+		if err != nil || int(now.Sub(e.Changed)/day) < n || !storefiles.IsOwn(e.Name) {
 			continue
 		}
 		if err := store.Remove(ctx, e.Name); err != nil {

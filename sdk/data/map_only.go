@@ -2,7 +2,10 @@ package data
 
 import (
 	"context"
+	"fmt"
 	"unsafe"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -60,11 +63,21 @@ func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) 
 	if err != nil {
 		return Stored{}, err
 	}
-	skipped, err := gatherSkipped(ctx, store, w, runs, w.Dir+"skipped.jsonl")
+	skipped, err := gatherSkipped(ctx, store, w, runs, w.Dir+skippedNameOf(runs))
 	if err != nil {
 		return Stored{}, err
 	}
 	return p.finish(ctx, partsOf(runs, skipped))
+}
+
+// skippedNameOf names the file of a Map's bad records after the files that it is made from. Every
+// attempt gets the same name, but a restored cluster that has mapped a split itself gets another.
+func skippedNameOf(runs []run) string {
+	sum := xxhash.New()
+	for _, r := range runs {
+		_, _ = sum.WriteString(r.Tally.File)
+	}
+	return fmt.Sprintf("skipped-%016x.jsonl", sum.Sum64())
 }
 
 func partsOf(runs []run, skipped recordCounts) []reduceOutput {

@@ -21,6 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -234,6 +235,15 @@ var compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
 	},
 }
 
+// replaces returns a regular expression for the extensions of the part files that an export in this
+// layout replaces or deletes.
+func (l Layout) replaces() string {
+	if compressors[l] != nil {
+		return `\.txt(\.gz|\.zst)?`
+	}
+	return regexp.QuoteMeta("." + string(l))
+}
+
 // writeLines writes a partition of a streaming job.
 func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
 	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
@@ -289,12 +299,9 @@ func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, 
 	for _, f := range files {
 		missing[f.Path] = f.Size
 	}
-	part := `part-\d{5}\.` + regexp.QuoteMeta(string(o.layout))
-	if compressors[o.layout] != nil {
-		part = `part-\d{5}\.txt(\.gz|\.zst)?`
-	}
-	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(tempPrefix) + part + `-\d+)$`)
-	for _, prefix := range []string{"part-", tempPrefix, skippedName} {
+	part := `part-\d{5}` + o.layout.replaces()
+	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(storefiles.TempPrefix) + part + `-\d+)$`)
+	for _, prefix := range []string{"part-", storefiles.TempPrefix, skippedName} {
 		for e, err := range store.List(ctx, prefix) {
 			switch size, wanted := missing[pathIn(folder, e.Name)]; {
 			case err != nil:
@@ -320,7 +327,7 @@ func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, 
 // extension of every input with such a name, as in /srv/orders/.csv.
 const inputsFile = "inputs"
 
-var partName = regexp.MustCompile(`^part-\d{5}\.[^.]+$`)
+var partName = regexp.MustCompile(`^part-\d{5}(\..+)$`)
 
 // recordInputs writes inputsFile if any input, or the target of an input that is a link, is named
 // like an output file.
@@ -339,7 +346,11 @@ func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]pie
 		}
 		for _, name := range names {
 			dir, base := path.Split(filepath.ToSlash(name))
-			if note := dir + path.Ext(base); partName.MatchString(base) && !seen[note] {
+			match := partName.FindStringSubmatch(base)
+			if match == nil {
+				continue
+			}
+			if note := dir + match[1]; !seen[note] {
 				seen[note], notes = true, append(notes, []byte(note))
 			}
 		}
@@ -375,11 +386,16 @@ func (t *Stored) checkOutput(ctx context.Context, folder string, layout Layout) 
 		return fmt.Errorf("read %s: %w", t.Dir+inputsFile, err)
 	}
 	target, _ := os.Stat(folder)
+	replaced := regexp.MustCompile(`^` + layout.replaces() + `$`)
 	for _, note := range notes {
-		if dir, ok := strings.CutSuffix(string(note), "/."+string(layout)); ok {
-			if source, _ := os.Stat(dir); dir == strings.TrimSuffix(folder, "/") || os.SameFile(source, target) {
-				return sdk.Permanent(fmt.Errorf("the output would replace the job's input %s/part-*.%s: write to another directory", dir, layout))
-			}
+		dir, extension := path.Split(string(note))
+		dir = strings.TrimSuffix(dir, "/")
+		if !replaced.MatchString(extension) {
+			continue
+		}
+		if source, _ := os.Stat(dir); dir == strings.TrimSuffix(folder, "/") || os.SameFile(source, target) {
+			return sdk.Permanent(fmt.Errorf("the output would replace the job's input %s/part-*%s: "+
+				"write to another directory", dir, extension))
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"slices"
@@ -75,7 +76,8 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 // written.
 func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
 	s := lost.Split
-	note := s.Work.temporary("again-%d", s.N)
+	// A restored cluster shares the directory, and its workers may run other code.
+	note := s.Work.temporary("again-%d-%08x", s.N, crc32.Checksum([]byte(taskCluster(ctx)), castagnoli))
 	var part Part
 	if file, err := store.Read(ctx, note, 0, -1); err == nil {
 		doc, err := io.ReadAll(file)

@@ -8,71 +8,29 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"strings"
+	"sync"
+	"weak"
 
-	"github.com/oklog/ulid/v2"
-
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A job's files are retained for as long as some job holds them:
-//
-//	jobs/JOB/STEP/part-*                    a table
-//	jobs/JOB/STEP/tmp/*                     the intermediate files of a MapReduce
-//	jobs/JOB/held/CLUSTER.NAMESPACE.HOLDER  an empty file: job HOLDER needs the files of JOB
+// A job's files are retained for as long as some job holds them. A hold is an empty file in the
+// job's directory; package storefiles has the layout.
 //
 // Deleting the files of every job that the cluster does not know would be simpler, but would delete
 // the files of other clusters and namespaces that share the store. A hold therefore names the
 // cluster and namespace that can tell whether its job is gone. The cost is that the holds of a
 // decommissioned cluster remain until Forget is called.
 
-const (
-	jobsDir = "jobs/"
-	heldDir = "held/"
-	// maxNesting exceeds the greatest possible depth of child jobs.
-	maxNesting = 16
-)
-
-// hold identifies a job that needs some files.
-type hold struct {
-	cluster string
-	// namespace is a hash of the namespace's name, which may be long or contain slashes.
-	namespace string
-	job       string
-}
+// maxNesting exceeds the greatest possible depth of child jobs.
+const maxNesting = 16
 
 // holdOf returns a job's hold. known is the KnownJobs response that names its cluster and
 // namespace.
-func holdOf(known *sdk.KnownJobs, job string) hold {
+func holdOf(known *sdk.KnownJobs, job string) storefiles.Hold {
 	sum := sha256.Sum256([]byte(known.Namespace))
-	return hold{known.ClusterId, hex.EncodeToString(sum[:8]), job}
-}
-
-// parseHold parses the base name of a hold file.
-func parseHold(name string) (h hold, ok bool) {
-	h.cluster, name, _ = strings.Cut(name, ".")
-	h.namespace, h.job, _ = strings.Cut(name, ".")
-	return h, h.cluster != "" && isJob(h.job)
-}
-
-// on returns the name of the file that records this hold on the files of the job owner.
-func (h hold) on(owner string) string {
-	return jobsDir + owner + "/" + heldDir + h.cluster + "." + h.namespace + "." + h.job
-}
-
-func isJob(text string) bool {
-	id, err := ulid.ParseStrict(text)
-	return err == nil && id != ulid.ULID{}
-}
-
-// ownerOf splits a file name into the job whose directory contains it and the rest of the path. job
-// is empty if the file is in no job's directory.
-func ownerOf(name string) (job, rest string) {
-	name, ok := strings.CutPrefix(name, jobsDir)
-	if job, rest, inside := strings.Cut(name, "/"); ok && inside && isJob(job) {
-		return job, rest
-	}
-	return "", ""
+	return storefiles.Hold{Cluster: known.ClusterId, Namespace: hex.EncodeToString(sum[:8]), Job: job}
 }
 
 // holdFor records that job holds the files of owner. Its ancestors get holds too, because they
@@ -88,7 +46,7 @@ func holdFor(ctx context.Context, c *sdk.Client, store Store, owner, job string)
 		case len(known.Jobs) == 0:
 			return nil
 		}
-		name := holdOf(known, job).on(owner)
+		name := holdOf(known, job).On(owner)
 		if err = exists(ctx, store, name); errors.Is(err, fs.ErrNotExist) {
 			err = write(ctx, store, name, nil, true)
 		}
@@ -112,13 +70,76 @@ func exists(ctx context.Context, store Store, name string) error {
 // hold records that the current task's job holds the workspace's files. It is not an error if the
 // cluster is too old to support KnownJobs: the first sweep after an upgrade adds the hold.
 func (w workspace) hold(ctx context.Context, store Store) error {
-	owner, _ := ownerOf(w.Dir)
-	err := holdFor(ctx, sdk.ClientOf(ctx), store, owner, sdk.Info(ctx).Job)
+	err := holdFor(ctx, sdk.ClientOf(ctx), store, storefiles.OwnerOf(w.Dir), sdk.Info(ctx).Job)
 	if errors.Is(err, errors.ErrUnsupported) {
 		sdk.Log(ctx).Warn("the job's files are not yet registered with it", "error", err.Error())
-		return nil
+		err = nil
+	}
+	if err == nil {
+		recentHolds.add(w.holdKey(ctx))
 	}
 	return err
+}
+
+// holdOnce is hold for the tasks after the plan. Their job normally has the plan's hold, but in a
+// restored cluster that hold is the original's. To save requests, a worker checks once per plan.
+//
+// A failure is only logged, because these tasks may run with a token that cannot ask the cluster.
+// The next sweep adds the hold.
+func (w workspace) holdOnce(ctx context.Context, store Store) {
+	key := w.holdKey(ctx)
+	if recentHolds.has(key) {
+		return
+	}
+	if err := w.hold(ctx, store); err != nil && ctx.Err() == nil {
+		sdk.Log(ctx).Warn("the job's files may not be registered with it", "error", err.Error())
+		recentHolds.add(key)
+	}
+}
+
+// holdKey includes the client, because a process may have workers of several clusters.
+type holdKey struct {
+	client   weak.Pointer[sdk.Client]
+	job, dir string
+}
+
+func (w workspace) holdKey(ctx context.Context) holdKey {
+	return holdKey{client: weak.Make(sdk.ClientOf(ctx)), job: sdk.Info(ctx).Job, dir: w.Dir}
+}
+
+// holdSet remembers the holds that this process has checked. It is safe for concurrent use.
+type holdSet struct {
+	mu   sync.Mutex
+	keys map[holdKey]bool
+}
+
+const maxRecentHolds = 4096
+
+var recentHolds holdSet
+
+func (s *holdSet) has(key holdKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.keys[key]
+}
+
+func (s *holdSet) add(key holdKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.keys == nil || len(s.keys) == maxRecentHolds {
+		s.keys = map[holdKey]bool{}
+	}
+	s.keys[key] = true
+}
+
+// taskCluster returns the ID of the cluster that runs the current task, or "" if the cluster does
+// not answer. It is a storefiles.Caller.
+func taskCluster(ctx context.Context) string {
+	known, err := sdk.ClientOf(ctx).KnownJobs(ctx)
+	if err != nil {
+		return ""
+	}
+	return known.ClusterId
 }
 
 // KeepFor keeps the table for as long as the given job, in the client's namespace, exists. It
@@ -126,7 +147,7 @@ func (w workspace) hold(ctx context.Context, store Store) error {
 // whose tasks receive or return it. Call it yourself if a job gets the table another way, such as
 // in a signal, and waits before reading it.
 func (t Stored) KeepFor(ctx context.Context, c *sdk.Client, job string) error {
-	owner, _ := ownerOf(t.Dir)
+	owner := storefiles.OwnerOf(t.Dir)
 	if owner == "" || owner == job || len(t.Parts) == 0 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -113,7 +114,8 @@ func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error)
 	if len(scans) == 0 {
 		return nil, nil
 	}
-	if err := pl.store.Remove(ctx, pl.work.Dir); err != nil { // an earlier run may have failed
+	// An earlier run may have failed.
+	if _, err := storefiles.Clear(ctx, pl.store, pl.work.Dir, taskCluster); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", pl.work.Store, err)
 	}
 	splits, err := pl.writeSplits(ctx, scans)

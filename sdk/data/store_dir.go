@@ -13,28 +13,35 @@ import (
 	"strings"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/fanfold/fanfold/internal/storefiles"
 )
 
 // dirStore is a Store in a directory. It writes each file under a hidden temporary name in the
 // target directory, and renames it on commit.
 type dirStore string
 
-// tempPrefix starts the name of an uncommitted file. The start of the final name follows it.
-const tempPrefix = ".new-"
-
 func (f dirStore) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
 
 func (f dirStore) Create(_ context.Context, name string) (Writer, error) {
 	path := f.path(name)
 	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
+	pattern := fmt.Sprintf("%s%.*s-*", storefiles.TempPrefix, storefiles.TempNameLen, filepath.Base(path))
+	file, err := createTemp(dir, pattern)
+	if errors.Is(err, fs.ErrNotExist) { // RemoveFiles has deleted the directory while it was empty
+		file, err = createTemp(dir, pattern)
 	}
-	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%.40s-*", tempPrefix, filepath.Base(path)))
 	if err != nil {
 		return nil, err
 	}
 	return &dirWriter{File: file, path: path}, nil
+}
+
+func createTemp(dir, pattern string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	return os.CreateTemp(dir, pattern)
 }
 
 type dirWriter struct {
@@ -192,4 +199,33 @@ func (f dirStore) Remove(_ context.Context, name string) error {
 		return err
 	}
 	return nil
+}
+
+// RemoveFiles implements storefiles.BatchRemover. It deletes no symbolic link, because Fanfold
+// creates none.
+func (f dirStore) RemoveFiles(ctx context.Context, dir string, names []string) error {
+	for _, name := range names {
+		if info, err := os.Lstat(f.path(name)); err == nil && !info.Mode().IsRegular() {
+			continue
+		}
+		if err := f.Remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	f.removeEmpty(dir)
+	return nil
+}
+
+// removeEmpty deletes a directory of a job, and those below it, as far as they are empty.
+func (f dirStore) removeEmpty(dir string) {
+	if info, err := os.Lstat(f.path(dir)); err != nil || !info.IsDir() || !storefiles.IsJobDir(dir) {
+		return
+	}
+	entries, _ := os.ReadDir(f.path(dir))
+	for _, e := range entries {
+		if e.IsDir() {
+			f.removeEmpty(dir + e.Name() + "/")
+		}
+	}
+	_ = os.Remove(f.path(dir)) // fails unless it is empty
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -31,7 +31,8 @@ var Sweeping = &sdk.Chore{Name: "sweep the store", Every: 5 * time.Minute, Do: f
 
 // Sweep collects garbage in the store at [Address]. It deletes the files of jobs that were purged
 // from the client's namespace, unless another job holds them (see [Stored.KeepFor]). Files that
-// other namespaces or clusters hold are kept. Workers do this automatically within minutes.
+// other namespaces or clusters hold are kept, and so is every file with a name that Fanfold does
+// not write. Workers do this automatically within minutes.
 func Sweep(ctx context.Context, c *sdk.Client) error { return sweep(ctx, c, 0) }
 
 func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
@@ -61,10 +62,10 @@ func Forget(ctx context.Context, cluster string) error {
 	if err != nil {
 		return err
 	}
-	for f, err := range listJobs(ctx, store, jobsDir) {
+	for f, err := range listJobs(ctx, store) {
 		for _, h := range f.holds {
-			if h.cluster == cluster && err == nil {
-				err = store.Remove(ctx, h.on(f.owner))
+			if h.Cluster == cluster && err == nil {
+				err = store.Remove(ctx, h.On(f.owner))
 			}
 		}
 		if err != nil {
@@ -74,36 +75,44 @@ func Forget(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// jobFiles summarizes the listing of one job's directory.
+// jobFiles summarizes Fanfold's files in one job's directory.
 type jobFiles struct {
 	owner string
-	holds []hold
+	holds []storefiles.Hold
 	// changed is when the newest file, other than a hold, was written.
 	changed time.Time
 }
 
-// listJobs yields a summary of each job directory whose name starts with prefix.
-func listJobs(ctx context.Context, store Store, prefix string) iter.Seq2[jobFiles, error] {
+// add includes a file in the summary.
+func (f *jobFiles) add(e Entry) {
+	if h, ok := storefiles.ParseHold(e.Name); ok {
+		f.holds = append(f.holds, h)
+	} else if e.Changed.After(f.changed) {
+		f.changed = e.Changed
+	}
+}
+
+// listJobs yields a summary of each job directory. It skips those that have only the user's files,
+// so that they get no hold.
+func listJobs(ctx context.Context, store Store) iter.Seq2[jobFiles, error] {
 	return func(yield func(jobFiles, error) bool) {
 		var f jobFiles
-		for e, err := range store.List(ctx, prefix) {
+		for e, err := range store.List(ctx, storefiles.JobsDir) {
 			if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 				yield(jobFiles{}, err)
 				return
 			}
-			owner, rest := ownerOf(e.Name)
+			if !storefiles.IsOwn(e.Name) {
+				continue
+			}
+			owner := storefiles.OwnerOf(e.Name)
 			if owner != f.owner {
 				if f.owner != "" && !yield(f, nil) {
 					return
 				}
 				f = jobFiles{owner: owner}
 			}
-			name, held := strings.CutPrefix(rest, heldDir)
-			if h, ok := parseHold(name); held && ok {
-				f.holds = append(f.holds, h)
-			} else if e.Changed.After(f.changed) {
-				f.changed = e.Changed
-			}
+			f.add(e)
 		}
 		if f.owner != "" {
 			yield(f, nil)
@@ -123,7 +132,7 @@ type sweeper struct {
 
 func (s *sweeper) all(ctx context.Context) error {
 	var some []jobFiles
-	for f, err := range listJobs(ctx, s.store, jobsDir) {
+	for f, err := range listJobs(ctx, s.store) {
 		if err != nil {
 			return err
 		}
@@ -143,7 +152,7 @@ func (s *sweeper) all(ctx context.Context) error {
 type jobStatus struct {
 	// hold is the hold that the job would have if it belonged to the sweeper's cluster and
 	// namespace.
-	hold  hold
+	hold  storefiles.Hold
 	known bool
 }
 
@@ -178,13 +187,13 @@ func (s *sweeper) sweepDirs(ctx context.Context, folders []jobFiles) error {
 func (f *jobFiles) jobs() []string {
 	all := []string{f.owner}
 	for _, h := range f.holds {
-		all = append(all, h.job)
+		all = append(all, h.Job)
 	}
 	return all
 }
 
 // sweepDir adds missing holds to a directory, removes the holds of purged jobs, and deletes the
-// directory if no hold remains.
+// job's files if no hold remains.
 func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobStatus) error {
 	// A live job lacks a hold if it was restored into this cluster, or if its files were written
 	// without one.
@@ -196,7 +205,9 @@ func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobS
 			f.holds = append(f.holds, v.hold)
 		}
 	}
-	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h hold) bool { return said[h.job] != jobStatus{hold: h} })
+	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h storefiles.Hold) bool {
+		return said[h.Job] != jobStatus{hold: h}
+	})
 	switch age := max(0, time.Since(f.changed)); {
 	case age < s.fresh, len(f.holds) == 0 && age < unheldKeep:
 		return nil
@@ -204,20 +215,29 @@ func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobS
 		return s.remove(ctx, f)
 	}
 	for _, h := range ended {
-		if err := s.store.Remove(ctx, h.on(f.owner)); err != nil {
+		if err := s.store.Remove(ctx, h.On(f.owner)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// remove deletes a job's directory, unless its files or holds have changed since it was listed.
+// remove deletes a job's files and holds, unless they have changed since they were listed.
 func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
-	dir := jobsDir + f.owner + "/"
-	for now, err := range listJobs(ctx, s.store, dir) {
-		if err != nil || now.changed.After(f.changed) || !slices.Equal(now.holds, f.holds) {
+	dir := storefiles.JobDir(f.owner)
+	var now jobFiles
+	var names []string
+	for e, err := range s.store.List(ctx, dir) {
+		if err != nil {
 			return err
 		}
+		if storefiles.IsOwn(e.Name) {
+			now.add(e)
+			names = append(names, e.Name)
+		}
 	}
-	return s.store.Remove(ctx, dir)
+	if now.changed.After(f.changed) || !slices.Equal(now.holds, f.holds) {
+		return nil
+	}
+	return storefiles.Remove(ctx, s.store, dir, names)
 }

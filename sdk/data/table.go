@@ -8,13 +8,15 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"log/slog"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"unsafe"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
@@ -137,21 +139,38 @@ const maxLookupBytes = 1 << 30
 
 // Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted
 // after the last job that holds the table is purged.
+//
+// If another cluster holds the table, such as a restored copy of this one, Remove only logs a
+// warning. Outside a task it cannot tell which cluster is the caller's, so it deletes a table that
+// only one cluster holds.
 func (t Table[K, V]) Remove(ctx context.Context) error { return t.remove(ctx) }
 
 func (t *Stored) remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil
 	}
-	if !strings.HasPrefix(t.Dir, jobsDir) {
+	if !storefiles.IsJobDir(t.Dir) {
 		return fmt.Errorf("%q is not a job's directory: the table was not produced by a MapReduce", t.Dir)
 	}
 	store, err := openStore(t.Store)
 	if err != nil {
 		return err
 	}
-	return store.Remove(ctx, t.Dir)
+	var caller storefiles.Caller
+	log := slog.Default()
+	if link.InTask(ctx) {
+		caller = taskCluster
+		log = sdk.Log(ctx)
+	}
+	shared, err := storefiles.Clear(ctx, store, t.Dir, caller)
+	if shared {
+		log.Warn("the table is not removed: "+sharedNotice, "store", t.Store, "dir", t.Dir)
+	}
+	return err
 }
+
+// sharedNotice explains why files were not deleted.
+const sharedNotice = "another cluster may hold the job's files; if it is permanently gone, call data.Forget"
 
 // records yields the stored records in key order.
 //
@@ -303,37 +322,34 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 			return t, err
 		}
 	}
-	w := made[0].Work
-	store, err := openStore(w.Store)
-	if err != nil {
+	if err := made[0].Work.removeIntermediate(ctx, t.Parts); err != nil {
 		return t, err
-	}
-	if err := store.Remove(ctx, w.Dir+"tmp/"); err != nil {
-		return t, err
-	}
-	if w.Scanned {
-		if err := store.Remove(ctx, scanDir(ctx)); err != nil {
-			return t, err
-		}
-	}
-	// Delete the output of failed attempts.
-	kept := map[string]bool{w.Skipped.File: true, w.Dir + inputsFile: true}
-	for _, part := range t.Parts {
-		kept[part.Name] = true
-	}
-	for e, err := range store.List(ctx, w.Dir) {
-		if err != nil {
-			return t, err
-		}
-		if !kept[e.Name] && strings.HasPrefix(e.Name, w.Dir) {
-			if err := store.Remove(ctx, e.Name); err != nil {
-				return t, err
-			}
-		}
 	}
 	for _, notice := range t.Counters.Notices() {
 		sdk.Log(ctx).Warn(notice.Name, "count", notice.Value)
 	}
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts))
 	return t, nil
+}
+
+// removeIntermediate deletes the temporary files and the output of failed attempts. It leaves them
+// to the sweep if another cluster holds them, because that cluster's table looks like such output.
+func (w workspace) removeIntermediate(ctx context.Context, table []Part) error {
+	store, err := openStore(w.Store)
+	if err != nil {
+		return err
+	}
+	w.holdOnce(ctx, store)
+	keep := []string{w.Skipped.File, w.Dir + inputsFile}
+	for _, part := range table {
+		keep = append(keep, part.Name)
+	}
+	shared, err := storefiles.Clear(ctx, store, w.Dir, taskCluster, keep...)
+	if shared {
+		sdk.Log(ctx).Info("intermediate files are kept: " + sharedNotice)
+	}
+	if err == nil && w.Scanned {
+		_, err = storefiles.Clear(ctx, store, scanDir(ctx), taskCluster)
+	}
+	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/link"
@@ -42,13 +43,14 @@ func dirOf(ctx context.Context, suffix string) string {
 	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
 		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
 	}
-	return jobsDir + info.Job + "/" + name + "-" + suffix + "/"
+	return storefiles.JobDir(info.Job) + name + "-" + suffix + "/"
 }
 
 // planDir returns the directory for one execution of the plan task. Its attempts share it, but the
-// next run of a loop, or of a retried job, has another idempotency key.
+// next run of a loop, or of a retried job, has another idempotency key. A restored cluster has the
+// keys of its original, but may plan with other inputs, so the name depends on the cluster too.
 func planDir(ctx context.Context) string {
-	return dirOf(ctx, fmt.Sprintf("%x", xxhash.Sum64String(sdk.Key(ctx))))
+	return dirOf(ctx, fmt.Sprintf("%x", xxhash.Sum64String(sdk.Key(ctx)+taskCluster(ctx))))
 }
 
 // open opens the store, and verifies that it is the one that the plan task used.
@@ -61,10 +63,11 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 		return nil, w.unreachable(ctx, err)
 	}
 	// A forked job continues with the files of the original job, and must hold them.
-	if owner, _ := ownerOf(w.Dir); owner != sdk.Info(ctx).Job {
-		err = w.hold(ctx, store)
+	if storefiles.OwnerOf(w.Dir) != sdk.Info(ctx).Job {
+		return store, w.hold(ctx, store)
 	}
-	return store, err
+	w.holdOnce(ctx, store)
+	return store, nil
 }
 
 // unreachable explains why the marker cannot be read. The error is not permanent, because only this

@@ -36,6 +36,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
@@ -155,10 +156,29 @@ func (s *store) Remove(ctx context.Context, name string) error {
 	if !strings.HasSuffix(name, "/") {
 		return s.removeOne(ctx, s.prefix+name)
 	}
-	var batch []types.ObjectIdentifier
+	names := make([]string, 0, removeBatch)
 	for e, err := range s.List(ctx, name) {
-		switch key := s.prefix + e.Name; {
-		case err != nil:
+		if err != nil {
+			return err
+		}
+		names = append(names, e.Name)
+		if len(names) == removeBatch {
+			if err := s.RemoveFiles(ctx, name, names); err != nil {
+				return err
+			}
+			names = names[:0]
+		}
+	}
+	return s.RemoveFiles(ctx, name, names)
+}
+
+var _ storefiles.BatchRemover = (*store)(nil)
+
+// RemoveFiles implements storefiles.BatchRemover.
+func (s *store) RemoveFiles(ctx context.Context, _ string, names []string) (err error) {
+	var batch []types.ObjectIdentifier
+	for _, name := range names {
+		switch key := s.prefix + name; {
 		case strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= '\ufffd' }): // not safe in XML
 			err = s.removeOne(ctx, key)
 		default:

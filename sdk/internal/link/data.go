@@ -22,6 +22,8 @@ var (
 var (
 	// InputSummary returns the result of SummarizeInputs for the running task's job.
 	InputSummary func(ctx context.Context) string
+	// InTask reports whether a context is that of a task.
+	InTask func(ctx context.Context) bool
 	// IsPermanent reports whether an error wraps one from sdk.Permanent.
 	IsPermanent func(err error) bool
 )

@@ -21,6 +21,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -40,6 +41,7 @@ type remoteExecutor struct {
 
 	read     map[*input]*resume.Watch // the versions that the job's commands run with
 	outdated map[*input]bool          // the job has an older version of these files
+	received map[string]bool          // reports that were processed, but not deleted
 	warned   []string                 // see shell.WarningKey
 	cancel   context.CancelFunc
 	working  sync.WaitGroup
@@ -51,6 +53,7 @@ func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
 		return nil, err
 	}
 	e := &remoteExecutor{client: client, runner: r, address: address, read: map[*input]*resume.Watch{}, outdated: map[*input]bool{}}
+	e.received = map[string]bool{}
 	if e.store, err = data.Open(address); err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}
@@ -217,22 +220,45 @@ func (e *remoteExecutor) stop() error {
 }
 
 func (e *remoteExecutor) clean(ctx context.Context, id string) error {
-	return e.store.Remove(ctx, "jobs/"+id+"/")
+	_, err := storefiles.Clear(ctx, e.store, storefiles.JobDir(id), e.cluster)
+	return err
 }
 
-// collect processes the job's reports in the data store, and deletes them.
+// cluster is a storefiles.Caller.
+func (e *remoteExecutor) cluster(ctx context.Context) string {
+	known, err := e.client.KnownJobs(ctx)
+	if err != nil {
+		return ""
+	}
+	return known.ClusterId
+}
+
+// collect processes the job's reports in the data store. It deletes them and their inputs, unless
+// another cluster holds them: a restored copy of this one may be running the same job.
 func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 	var all []string
 	for f, err := range e.store.List(ctx, jobPrefix(id)+"out/") {
 		if err != nil {
 			return err
 		}
-		if !strings.HasPrefix(path.Base(f.Name), ".") { // a dot file is still being written
+		writing := strings.HasPrefix(path.Base(f.Name), storefiles.TempPrefix)
+		if !writing && !e.received[f.Name] && storefiles.IsOwn(f.Name) {
 			all = append(all, f.Name)
 		}
 	}
+	if len(all) == 0 {
+		return nil
+	}
+	shared, err := storefiles.HeldByOther(ctx, e.store, id, e.cluster)
+	if err != nil {
+		return err
+	}
 	for _, file := range all {
 		in, err := e.receive(ctx, file)
+		if err == nil && shared {
+			e.received[file] = true
+			continue
+		}
 		if err == nil && in != nil && e.runner.in.files {
 			err = e.store.Remove(ctx, inputFile(id, in.key))
 		}

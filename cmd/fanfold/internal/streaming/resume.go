@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
+	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -178,8 +179,11 @@ func (s *session) removeFiles(ctx context.Context, c checkpoint) error {
 		return nil
 	}
 	store, err := data.Open(cmp.Or(c.Store, s.state.path("store")))
-	if err == nil {
-		err = errors.Join(store.Remove(ctx, "jobs/"+c.Job+"/"), store.Remove(ctx, "jobs/"+c.Origin+"/"))
+	for _, job := range slices.Compact([]string{c.Job, c.Origin}) {
+		if err == nil && job != "" {
+			// The node cannot be asked: it has stopped, or has replaced the one that ran the job.
+			_, err = storefiles.Clear(ctx, store, storefiles.JobDir(job), nil)
+		}
 	}
 	if c.Store != s.checkpoint.Store {
 		return nil // the earlier store may be gone, which must not prevent the use of another
