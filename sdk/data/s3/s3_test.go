@@ -153,6 +153,24 @@ func checkStore(t *testing.T, s *store) {
 	}
 }
 
+func TestTable_IsRemovedInOneBatchWithoutTheUsersObjects(t *testing.T) {
+	dir := "jobs/" + sdk.NewJobID() + "/only/"
+	f := &fake{page: removeBatch}
+	serve(t, f)
+	f.objects[dir+"notes.txt"] = nil
+	for n := range 100 {
+		f.objects[fmt.Sprintf("%spart-%03d-b00000", dir, n)] = nil
+	}
+	table := data.Table[string, int]{Stored: data.Stored{Store: "s3://bucket", Dir: dir}}
+	must(t, table.Remove(t.Context()))
+	if _, kept := f.objects[dir+"notes.txt"]; !kept || len(f.objects) != 1 {
+		t.Errorf("%d objects are left; the user's is among them: %v", len(f.objects), kept)
+	}
+	if f.calls != 3 {
+		t.Errorf("%d requests, want two listings and one deletion", f.calls)
+	}
+}
+
 func TestMapReduce_FromABucketIntoABucket(t *testing.T) {
 	f := &fake{trouble: 31, page: 2}
 	serve(t, f)
