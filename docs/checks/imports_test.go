@@ -30,7 +30,7 @@ const layers = `
 	sdk/api/v1                          <  sdk/api/mrstats
 	sdk/api/mrstats                     <  cluster
 	sdk/api/mrstats                     <  sdk
-	internal/storefiles                 <  sdk
+	sdk/api/storefiles                  <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest

@@ -17,7 +17,7 @@ import (
 
 // topLevel lists what the repository's root may contain besides dot-files.
 var topLevel = strings.Fields(`
-	cluster cmd dag docs engine fsm internal jepsen-lite sdk
+	cluster cmd dag docs engine fsm jepsen-lite sdk
 	LICENSE README.md buf.gen.yaml buf.yaml go.mod go.sum staticcheck.conf`)
 
 // Every `go get` downloads every tracked file, and module proxies keep each version forever.

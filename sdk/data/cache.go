@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 )
 
 // Reuse configures the cache of earlier results. The zero value of each field selects its default.

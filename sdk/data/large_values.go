@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 

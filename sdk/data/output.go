@@ -21,8 +21,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 )
 
 // successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"weak"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 )
 
 // A job's files are retained for as long as some job holds them. A hold is an empty file in the

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 )
 
 // dirStore is a Store in a directory. It writes each file under a hidden temporary name in the

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 )
 
 const (

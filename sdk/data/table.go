@@ -13,8 +13,8 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )

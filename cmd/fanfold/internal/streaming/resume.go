@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
-	"github.com/fanfold/fanfold/internal/storefiles"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
 )

@@ -1,4 +1,5 @@
-// Package storefiles knows the names that Fanfold writes in a data store, and deletes only those.
+// Package storefiles is plumbing that sdk/data shares with the command line, not an API for
+// applications. It knows the names that Fanfold writes in a data store, and deletes only those.
 //
 // A store also has the user's inputs and outputs, so a file's directory does not show who owns it.
 // Only its whole name does:
