@@ -69,7 +69,7 @@ func handlers(pages []string) map[string][]route {
 		`"GET " + Path + "{$}"`:    {{path: "/ui/", local: true}},
 		`"GET " + Path + "{page}"`: append(pageRoutes, route{path: "/ui/jobs?live", local: true}),
 		`"POST " + Path + "do"`: {{
-			path: "/ui/do", kind: "application/x-www-form-urlencoded", body: "do=queue.resume&name=billing&token=form",
+			path: "/ui/do", kind: "application/x-www-form-urlencoded", body: "do=queue.pause&name=billing&token=form",
 		}},
 
 		`"GET " + Path + "assets/"`:             {{path: "/ui/assets/style.css", public: true}},

@@ -138,7 +138,8 @@ func (a *accessTable) effects() string {
 func (a *accessTable) checkSame(node, state string) {
 	a.askAll(node, everyCell, func(i int, v verdict, response string) {
 		c := a.cells[i]
-		if v != a.reference[i] {
+		forwardedTwice := c.by.header != nil && c.to.public // only the leader serves webhooks and links
+		if v != a.reference[i] && !forwardedTwice {
 			a.t.Errorf("a node that %s: %.120s is %s, but %s at the leader: %s", state, c, v, a.reference[i], response)
 		}
 	})
