@@ -31,13 +31,17 @@ type RelayConfig struct {
 	Logger *slog.Logger
 }
 
+const defaultLease = 15 * time.Second
+
 // Relay submits committed rows and deletes them, until ctx is done. It then finishes its current
-// batch and returns nil. Any number of relays may run at once; jobs are not ordered.
+// batch and returns nil. Any number of relays may run at once; jobs are not ordered. Its
+// transactions are READ COMMITTED, so they never abort an application's serializable ones.
 //
 // Relay logs and retries failures of the database and the cluster. It returns an error only for an
 // invalid configuration. pgx users get a *sql.DB from stdlib.OpenDBFromPool.
 func (o *Outbox) Relay(ctx context.Context, db *sql.DB, cfg RelayConfig) error {
-	cfg.PollInterval, cfg.Lease = cmp.Or(cfg.PollInterval, 10*time.Millisecond), cmp.Or(cfg.Lease, 15*time.Second)
+	cfg.PollInterval = cmp.Or(cfg.PollInterval, 10*time.Millisecond)
+	cfg.Lease = cmp.Or(cfg.Lease, defaultLease)
 	switch {
 	case db == nil:
 		return errors.New("outbox: the database is nil")
@@ -103,7 +107,9 @@ func (r *relay) step(ctx context.Context) (int, error) {
 	began := time.Now().Round(0)
 	leased, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.Lease)
 	defer cancel()
-	rows, err := abandonAtDeadline(leased, func() ([]*claimed, error) { return r.claim(leased, r.db, r.cfg.Lease) })
+	rows, err := transactOrAbandon(leased, r, func(tx *sql.Tx) ([]*claimed, error) {
+		return r.claim(leased, tx, r.cfg.Lease)
+	})
 	if err != nil {
 		return 0, fmt.Errorf("claim rows: %w", err)
 	}
@@ -208,8 +214,18 @@ func (r *relay) postpone(row *claimed, err error) {
 func (r *relay) record(ctx context.Context, created []string, failed []*claimed) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 	defer cancel()
-	_, removeErr := abandonAtDeadline(ctx, func() (struct{}, error) { return struct{}{}, r.remove(ctx, r.db, created) })
-	held, err := abandonAtDeadline(ctx, func() (map[string]bool, error) { return r.release(ctx, r.db, failed) })
+	var removeErr, releaseErr error
+	if len(created) > 0 {
+		_, removeErr = transactOrAbandon(ctx, r, func(tx *sql.Tx) (struct{}, error) {
+			return struct{}{}, r.remove(ctx, tx, created)
+		})
+	}
+	var held map[string]bool
+	if len(failed) > 0 {
+		held, releaseErr = transactOrAbandon(ctx, r, func(tx *sql.Tx) (map[string]bool, error) {
+			return r.release(ctx, tx, failed)
+		})
+	}
 	for _, row := range failed {
 		if row.SetAside == "" || !held[row.ID] {
 			continue
@@ -219,21 +235,21 @@ func (r *relay) record(ctx context.Context, created []string, failed []*claimed)
 			r.cfg.OnSetAside(Row{ID: row.ID, Name: row.name, Created: row.created, Reason: row.SetAside, Error: row.Error})
 		}
 	}
-	if err := errors.Join(removeErr, err); err != nil {
+	if err := errors.Join(removeErr, releaseErr); err != nil {
 		return fmt.Errorf("record outcomes: %w", err)
 	}
 	return nil
 }
 
-// abandonAtDeadline runs a database call, and stops waiting for it when ctx ends. A driver may
+// transactOrAbandon runs a transaction, and stops waiting for it when ctx ends. A driver may
 // ignore ctx: lib/pq only asks the server to cancel, and blocks until TCP gives up if the server is
 // gone. A call that takes effect late is harmless, because claims are counted.
-func abandonAtDeadline[T any](ctx context.Context, call func() (T, error)) (T, error) {
+func transactOrAbandon[T any](ctx context.Context, r *relay, run func(*sql.Tx) (T, error)) (T, error) {
 	var result T
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		result, err = call()
+		result, err = transact(ctx, r.db, r.cfg.Lease, run)
 		done <- err
 	}()
 	select {

@@ -32,16 +32,24 @@ type Row struct {
 
 // SetAside returns the oldest 1,000 rows that were set aside.
 func (o *Outbox) SetAside(ctx context.Context, db *sql.DB) (all []Row, err error) {
-	rows, err := db.QueryContext(ctx, `SELECT id, name, created_at, set_aside, coalesce(error, '') FROM `+o.table+`
-WHERE namespace = $1 AND set_aside IS NOT NULL ORDER BY id LIMIT 1000`, o.namespace)
+	all, err = transact(ctx, db, defaultLease, func(tx *sql.Tx) ([]Row, error) { return o.listSetAside(ctx, tx) })
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list rows: %w", err)
+	}
+	return all, nil
+}
+
+func (o *Outbox) listSetAside(ctx context.Context, tx *sql.Tx) (all []Row, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT id, name, created_at, set_aside, coalesce(error, '') FROM `+o.table+`
+WHERE namespace = $1 AND set_aside IS NOT NULL ORDER BY id LIMIT 1000`, o.namespace)
+	if err != nil {
+		return nil, err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var r Row
 		if err := rows.Scan(&r.ID, &r.Name, &r.Created, &r.Reason, &r.Error); err != nil {
-			return nil, fmt.Errorf("outbox: list rows: %w", err)
+			return nil, err
 		}
 		all = append(all, r)
 	}
@@ -61,11 +69,14 @@ func (o *Outbox) Discard(ctx context.Context, db *sql.DB, id string) error {
 }
 
 func (o *Outbox) resolve(ctx context.Context, db *sql.DB, verb, id, statement string) error {
-	res, err := db.ExecContext(ctx, statement+` WHERE id = $1 AND namespace = $2 AND set_aside IS NOT NULL`, id, o.namespace)
-	var n int64
-	if err == nil {
-		n, err = res.RowsAffected()
-	}
+	statement += ` WHERE id = $1 AND namespace = $2 AND set_aside IS NOT NULL`
+	n, err := transact(ctx, db, defaultLease, func(tx *sql.Tx) (int64, error) {
+		res, err := tx.ExecContext(ctx, statement, id, o.namespace)
+		if err != nil {
+			return 0, err
+		}
+		return res.RowsAffected()
+	})
 	if err == nil && n == 0 {
 		err = fmt.Errorf("%w: no row with this ID is set aside", sdk.ErrNotFound)
 	}

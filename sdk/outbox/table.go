@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -40,10 +41,40 @@ func (c *claimed) fail(reason Reason, err error) {
 	c.SetAside, c.Error = reason, strings.ToValidUTF8(strings.ReplaceAll(text[:min(len(text), 4096)], "\x00", ""), "")
 }
 
-// claim leases due rows. It commits sent_at before anything is submitted: a relay that held row
+// transact calls run in a READ COMMITTED transaction, whatever the database's default is.
+//
+// At a stricter level, relays that meet at a row fail with a serialization error, and under
+// SERIALIZABLE even a poll that finds nothing can abort an application's transaction. The level is
+// set for the transaction, because the session belongs to the application, and behind a pooler to
+// other clients too.
+//
+// Unlike a single statement, a transaction keeps its row locks if its client freezes or vanishes
+// before the commit, and relays skip locked rows. So the server ends it after maxIdle.
+func transact[T any](ctx context.Context, db *sql.DB, maxIdle time.Duration, run func(*sql.Tx) (T, error)) (T, error) {
+	var none T
+	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return none, err
+	}
+	defer tx.Rollback()
+	limit := fmt.Sprintf("SET LOCAL idle_in_transaction_session_timeout = %d", maxIdle.Milliseconds())
+	if _, err := tx.ExecContext(ctx, limit); err != nil {
+		return none, err
+	}
+	result, err := run(tx)
+	if err != nil {
+		return none, err
+	}
+	if err := tx.Commit(); err != nil {
+		return none, err
+	}
+	return result, nil
+}
+
+// claim leases due rows. tx must commit sent_at before anything is submitted: a relay that held row
 // locks instead would leave no trace of its attempt when it crashed.
-func (o *Outbox) claim(ctx context.Context, db *sql.DB, lease time.Duration) (all []*claimed, err error) {
-	rows, err := db.QueryContext(ctx, `
+func (o *Outbox) claim(ctx context.Context, tx *sql.Tx, lease time.Duration) (all []*claimed, err error) {
+	rows, err := tx.QueryContext(ctx, `
 WITH due AS (
 	SELECT id, due_at, octet_length(job) AS size FROM `+o.table+`
 	WHERE namespace = $1 AND set_aside IS NULL AND due_at <= now()
@@ -72,28 +103,22 @@ SELECT * FROM claimed ORDER BY created_at, id`, o.namespace, claimRows, claimByt
 }
 
 // remove deletes rows whose jobs were created.
-func (o *Outbox) remove(ctx context.Context, db *sql.DB, ids []string) error {
-	if len(ids) == 0 {
-		return nil
-	}
+func (o *Outbox) remove(ctx context.Context, tx *sql.Tx, ids []string) error {
 	list, err := json.Marshal(ids)
 	if err != nil {
 		return err
 	}
-	_, err = db.ExecContext(ctx, `DELETE FROM `+o.table+` WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json)))`, string(list))
+	_, err = tx.ExecContext(ctx, `DELETE FROM `+o.table+` WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json)))`, string(list))
 	return err
 }
 
 // release records the failures of rows. It returns the IDs of those that this relay still held.
-func (o *Outbox) release(ctx context.Context, db *sql.DB, failed []*claimed) (map[string]bool, error) {
-	if len(failed) == 0 {
-		return nil, nil
-	}
+func (o *Outbox) release(ctx context.Context, tx *sql.Tx, failed []*claimed) (map[string]bool, error) {
 	list, err := json.Marshal(failed)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := db.QueryContext(ctx, `
+	rows, err := tx.QueryContext(ctx, `
 UPDATE `+o.table+` AS t
 SET set_aside = f.set_aside, error = f.error, due_at = now() + make_interval(secs => f.delay),
 	sent_at = CASE WHEN f.unsent THEN NULL ELSE t.sent_at END
