@@ -30,8 +30,13 @@ func TestOutbox_AbortsNoSerializableTransaction(t *testing.T) {
 		"Relay": func(f *fixture) {
 			defer f.relay(outbox.RelayConfig{})()
 			f.enqueue("shows that the relay has polled")
-			db := openDB(f.t, "pgx") // a serializable count would itself abort the transaction
-			eventually(f.t, "the relay has caught up", func() bool { return count(db, f.table) == 0 })
+			eventually(f.t, "the relay has caught up", func() (empty bool) {
+				// A serializable query would itself abort the transaction.
+				tx := must(f.db.BeginTx(f.t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted}))
+				defer tx.Rollback()
+				check(tx.QueryRow("SELECT count(*) = 0 FROM " + f.table).Scan(&empty))
+				return empty
+			})
 		},
 		"SetAside": func(f *fixture) { must(f.box.SetAside(f.t.Context(), f.db)) },
 	}
