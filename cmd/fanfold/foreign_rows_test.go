@@ -9,7 +9,9 @@ import (
 
 // foreignRows returns the table of TestForeignFiles_Survive.
 func foreignRows() []foreignRow {
-	return slices.Concat(nodeRows(), repairRows(), backupRows(), certificateRows(), storeRows(), outputRows(), toolRows())
+	return slices.Concat(
+		nodeRows(), repairRows(), backupRows(), certificateRows(), storeRows(), outputRows(), toolRows(),
+	)
 }
 
 func steps(all ...plotStep) []plotStep { return all }
@@ -61,12 +63,14 @@ func nodeRows() (rows []foreignRow) {
 			linked:  append([]string{node.dir}, below(node.dir, "state", "raft")...),
 			act:     steps(node.start),
 			made:    below(node.dir, "node.json", "state/CURRENT"),
+			costly:  node.name != "embedded",
 			slow:    node.slow,
 		}
 		again := first
 		again.name = node.name + " restarts"
 		again.gone = below(node.dir, "state/000002/000004.sst") // of a snapshot that a crash interrupted
 		again.before = steps(node.start, leftovers(again.gone...))
+		again.slow = node.slow || node.name == "dev"
 		again.traps = below(node.dir, "state/000003/")
 		rows = append(rows, first, again)
 	}
@@ -76,6 +80,7 @@ func nodeRows() (rows []foreignRow) {
 			foreign: below("data", file),
 			act:     steps(start),
 			refusal: refusal,
+			costly:  true,
 		}
 	}
 	return append(rows,
@@ -110,7 +115,8 @@ func repairRows() []foreignRow {
 			inProcess("debug bundle $DIR/b/bundle.tar.gz --data $DIR/data --address $NODE").toEnd,
 			inProcess("doctor --data $DIR/data --address $NODE").toEnd,
 		),
-		made: []string{datedBackups, "b/bundle.tar.gz", "data/history"},
+		made:   []string{datedBackups, "b/bundle.tar.gz", "data/history"},
+		costly: true,
 	}, {
 		name:    "debug skip",
 		covers:  []string{"debug skip --data"},
@@ -119,6 +125,7 @@ func repairRows() []foreignRow {
 		linked:  []string{"data"},
 		act:     steps(inProcess("debug skip --data $DIR/data 4").toEnd),
 		made:    []string{"data/amended.json"},
+		costly:  true,
 	}, {
 		name:    "restore into a directory",
 		covers:  []string{"restore --data"},
@@ -194,7 +201,7 @@ func backupRows() []foreignRow {
 		keepRow("backup keep", mixed, keep),
 		keepRow("backup keep in a bucket", mixed, inChild("backup bucket://b/ --keep 1 --address $NODE").toEnd),
 		keepRow("backup keep beside another cluster", slices.Concat(ofStaging, steps(backUp, backUp)), keep),
-		keepRow("backup follow", slices.Concat(mixed, steps(submit)),
+		keepRow("backup follow", slices.Concat(steps(ownCluster), mixed, steps(submit)),
 			inProcess("backup $DIR/b/ --follow --every 1ms --keep 1 --address $NODE").until(ownFilesAreGone)),
 		{
 			name:    "backup files",
@@ -310,6 +317,7 @@ func storeRows() []foreignRow {
 		foreign: inStore,
 		act:     steps(finishRunning),
 		made:    []string{"copy/node.json"},
+		costly:  true,
 	}, {
 		name:    "LargeValues",
 		before:  steps(largeValue, aged("store/large/30/*")),
@@ -342,6 +350,7 @@ func outputRows() []foreignRow {
 		oldMap       = "$CACHE/fanfold-map/0123456789abcdef01234567"
 		oldMapReduce = "$CACHE/fanfold-mapreduce/0123456789abcdef01234567/checkpoint"
 
+		oldReuse   = "store/reuse/map/0123456789abcdef0123456789abcdef"
 		inOwnStore = "FANFOLD_DATA=$DIR/store"
 	)
 	input := steps(leftovers("in/a.txt"), adopted("in/a.txt"))
@@ -374,8 +383,9 @@ func outputRows() []foreignRow {
 		act: steps(
 			inChild("map --input in --output out --joblog out/log --reuse -- cp {} {out}", inOwnStore).toEnd,
 		),
-		gone: []string{oldMap, oldReuse, "out/a.txt"},
-		made: []string{"out/log"},
+		gone:   []string{oldMap, oldReuse, "out/a.txt"},
+		made:   []string{"out/log"},
+		costly: true,
 	}, {
 		name:    "mapreduce",
 		covers:  []string{"mapreduce --input", "mapreduce --output"},
@@ -385,6 +395,7 @@ func outputRows() []foreignRow {
 		linked:  []string{"out", "store", "$CACHE/fanfold-mapreduce"},
 		act:     steps(inChild("mapreduce --input in --output out --reducer count", inOwnStore).toEnd),
 		gone:    []string{oldMapReduce, "out/part-00007.txt"},
+		costly:  true,
 	}, {
 		name:    "map and mapreduce into a bucket",
 		before:  append(steps(leftovers("out/a.txt", "out/part-00007.txt")), input...),
@@ -423,8 +434,6 @@ func outputRows() []foreignRow {
 	}}
 }
 
-const oldReuse = "store/reuse/map/0123456789abcdef0123456789abcdef"
-
 // toolRows has contexts, support bundles, benchmarks and chaos tests.
 func toolRows() []foreignRow {
 	const contexts = "FANFOLD_CONTEXTS=$DIR/config/contexts.json"
@@ -435,11 +444,13 @@ func toolRows() []foreignRow {
 		linked:  []string{"config"},
 		act:     steps(inChild("context set production --address $NODE", contexts).toEnd),
 		made:    []string{"config/contexts.json"},
+		costly:  true,
 	}, {
 		name:    "context set finds contexts.json",
 		foreign: []string{"config/contexts.json"},
 		act:     steps(inChild("context set production --address $NODE", contexts).toEnd),
 		refusal: "contexts.json",
+		costly:  true,
 	}, {
 		name:    "debug bundle",
 		covers:  []string{"debug bundle ARGUMENT"},

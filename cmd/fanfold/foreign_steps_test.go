@@ -32,8 +32,8 @@ const plotTimeout = 3 * time.Minute
 
 var quietLogger = slog.New(slog.DiscardHandler)
 
-// startSharedNode starts a cluster for all rows, and returns its address.
-func startSharedNode(t *testing.T) string {
+// startListeningNode starts a cluster, and returns its address.
+func startListeningNode(t *testing.T) string {
 	ports, err := child.Ports(1)
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +44,12 @@ func startSharedNode(t *testing.T) string {
 	}
 	t.Cleanup(func() { node.Close() })
 	return ports[0]
+}
+
+// ownCluster makes $NODE a cluster that no other row uses.
+func ownCluster(p *plot) error {
+	p.vars["NODE"] = startListeningNode(p.t)
+	return nil
 }
 
 func newPlot(t *testing.T, production, staging string) *plot {
@@ -160,8 +166,21 @@ func (b *lockedBuffer) String() string {
 	return b.buffer.String()
 }
 
-// toEnd runs the command until it exits.
-func (c commandLine) toEnd(p *plot) error { return c(p.ctx, p) }
+// toEnd runs the command until it exits. A shared node serves one backup at a time, so a command
+// that meets another row's backup is repeated.
+func (c commandLine) toEnd(p *plot) error {
+	for {
+		err := c(p.ctx, p)
+		if err == nil || !strings.Contains(err.Error(), "another backup of this node is in progress") {
+			return err
+		}
+		select {
+		case <-p.ctx.Done():
+			return err
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
 
 // toFailure runs a command that must fail.
 func (c commandLine) toFailure(p *plot) error {

@@ -45,6 +45,7 @@ type foreignRow struct {
 	gone, made []string
 
 	ownStore bool // the row sets FANFOLD_DATA in this process, so it cannot run in parallel
+	costly   bool // the row's linked layout runs only with FANFOLD_TEST_FULL
 	slow     bool // the row runs only with FANFOLD_TEST_FULL
 }
 
@@ -65,12 +66,12 @@ func TestForeignFiles_Survive(t *testing.T) {
 		}
 	}
 	t.Setenv("HOME", home)
-	production := startSharedNode(t)
-	staging := startSharedNode(t)
+	production := startListeningNode(t)
+	staging := startListeningNode(t)
 	for _, row := range foreignRows() {
 		for _, layout := range []string{"plain", "linked"} {
 			t.Run(row.name+"/"+layout, func(t *testing.T) {
-				if row.slow && !testrun.Full() {
+				if (row.slow || row.costly && layout == "linked") && !testrun.Full() {
 					t.Skip("needs FANFOLD_TEST_FULL")
 				}
 				if !row.ownStore {
