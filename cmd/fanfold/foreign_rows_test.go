@@ -218,8 +218,11 @@ func backupRows() []foreignRow {
 			act:     steps(inProcess("backup $DIR/secret.key --key-file $DIR/secret.key --address $NODE").toEnd),
 			refusal: "key",
 		}, {
-			name:    "backup to a file",
-			before:  steps(backUp, adopted(datedBackups), inProcess("backup $DIR/b/nightly.backup --address $STAGING").toEnd),
+			name: "backup to a file",
+			before: steps(
+				backUp, adopted(datedBackups),
+				inProcess("backup $DIR/b/nightly.backup --address $STAGING").toEnd,
+			),
 			foreign: append(below("b", "nightly.backup.tmp", ".nightly.backup-old"), inBackups...),
 			linked:  []string{"b"},
 			act:     steps(inProcess("backup $DIR/b/nightly.backup --address $NODE").toEnd),
