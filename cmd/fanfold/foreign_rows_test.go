@@ -41,7 +41,7 @@ var inStore = below("store",
 var inJobDir = below("$JOB", "invoice.pdf", "out/part-00000.csv", "tmp/draft", "held/orders.csv")
 
 func nodeRows() (rows []foreignRow) {
-	server := inChild("server --id n1 --data data --api $API --raft $RAFT").untilReady
+	server := inChild("server --id n1 --data data --api $API --raft $RAFT")
 	dev := inProcess("dev --data $DIR/data --api $API --raft $RAFT").untilReady
 	cluster := inChild("dev --nodes 3 --data data --api $API --raft $RAFT").untilItPrints("nodes are running")
 	for _, node := range []struct {
@@ -51,7 +51,7 @@ func nodeRows() (rows []foreignRow) {
 		dir    string
 		slow   bool
 	}{
-		{name: "server", covers: []string{"server --data"}, start: server, dir: "data"},
+		{name: "server", covers: []string{"server --data"}, start: server.untilReady, dir: "data"},
 		{name: "dev", covers: []string{"dev --data"}, start: dev, dir: "data"},
 		{name: "embedded", start: openEmbedded, dir: "data"},
 		{name: "dev with three nodes", start: cluster, dir: "data/n1", slow: true},
@@ -84,7 +84,8 @@ func nodeRows() (rows []foreignRow) {
 		}
 	}
 	return append(rows,
-		needed("server", server, "ballast", "ballast"),
+		// The ballast is written only after the node is ready.
+		needed("server", server.untilItPrints("ballast"), "ballast", "ballast"),
 		needed("embedded", openEmbedded, "history", "history"),
 		needed("embedded", openEmbedded, "LOCK", "LOCK"),
 		needed("embedded", openEmbedded, "node.json", "node.json"),
@@ -424,6 +425,7 @@ func outputRows() []foreignRow {
 	}, {
 		name: "map on remote workers",
 		before: append(slices.Clone(input),
+			ownCluster, // so that no other row's worker takes the job
 			inChild("map --remote --input in --output out --address $NODE -- cat", inOwnStore).
 				leftRunning("store/jobs/*/*/in/[^.]*"),
 			named("JOB", "store/jobs/*"),

@@ -95,6 +95,12 @@ func (p *plot) expand(text string) string {
 func (p *plot) path(name string) string     { return filepath.Join(p.dir, p.expand(name)) }
 func (p *plot) relative(path string) string { return strings.TrimPrefix(path, p.dir+"/") }
 
+// mentions reports whether a message contains text outside the row's directory, whose name
+// contains that of the row.
+func (p *plot) mentions(message, text string) bool {
+	return strings.Contains(strings.ReplaceAll(message, p.dir, ""), text)
+}
+
 // plotStep is something that the user does.
 type plotStep func(*plot) error
 
@@ -141,7 +147,7 @@ func inChild(line string, env ...string) commandLine {
 		cmd.WaitDelay = time.Minute
 		var stderr bytes.Buffer
 		cmd.Stdout = p.printed
-		cmd.Stderr = &stderr
+		cmd.Stderr = io.MultiWriter(&stderr, p.printed)
 		if err := cmd.Run(); err != nil && !errors.Is(err, context.Canceled) {
 			return fmt.Errorf("%w: %s", err, &stderr)
 		}
@@ -261,12 +267,15 @@ func (p *plot) pickPorts() {
 	}
 }
 
-// untilItPrints runs a child, which listens on $API and $RAFT, until it prints text.
+// untilItPrints runs a child, which listens on $API and $RAFT, until it prints text or
+// changes a file of the user's.
 func (c commandLine) untilItPrints(text string) plotStep {
 	return func(p *plot) error {
 		p.pickPorts()
 		p.printed = new(lockedBuffer)
-		return c.until(func(p *plot) bool { return strings.Contains(p.printed.String(), text) })(p)
+		return c.until(func(p *plot) bool {
+			return p.mentions(p.printed.String(), text) || len(p.harmed()) > 0
+		})(p)
 	}
 }
 

@@ -116,13 +116,11 @@ func (row foreignRow) run(p *plot) {
 
 	err := p.do(row.act)
 
-	for _, path := range slices.Sorted(maps.Keys(p.protected)) {
-		if now := describeFile(path); now != p.protected[path] {
-			t.Errorf("%s was %.100q, and is now %.100q", p.relative(path), p.protected[path], now)
-		}
+	for _, path := range p.harmed() {
+		t.Errorf("%s was %.100q, and is now %.100q", p.relative(path), p.protected[path], describeFile(path))
 	}
 	if err != nil {
-		if row.refusal == "" || !strings.Contains(err.Error(), row.refusal) {
+		if row.refusal == "" || !p.mentions(err.Error(), row.refusal) {
 			t.Errorf("failed: %v", err)
 		}
 		return
@@ -148,7 +146,7 @@ type plot struct {
 	protected map[string]string // the description of each of the user's files, by path
 	doomed    map[string]string // the same for the files that Fanfold must delete or replace
 	targets   int               // the number of paths that elsewhere has returned
-	printed   *lockedBuffer     // the standard output of child processes
+	printed   *lockedBuffer     // the output of child processes
 	finish    plotStep          // completes what an earlier step has left running
 }
 
@@ -228,6 +226,12 @@ func (p *plot) glob(pattern string) (own []string) {
 		}
 	}
 	return own
+}
+
+// harmed returns the user's files that have changed.
+func (p *plot) harmed() []string {
+	all := slices.Sorted(maps.Keys(p.protected))
+	return slices.DeleteFunc(all, func(path string) bool { return describeFile(path) == p.protected[path] })
 }
 
 // leftOver returns the doomed files that are unchanged.
