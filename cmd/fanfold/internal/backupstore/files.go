@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"strings"
 	"time"
@@ -200,6 +201,12 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 		return err
 	}
 	defer f.Close()
+	// Fanfold creates no symbolic links, and a listing has the size of the link, not of its target.
+	if local, ok := f.(*os.File); ok {
+		if info, err := os.Lstat(local.Name()); err == nil && !info.Mode().IsRegular() {
+			return errVanished
+		}
+	}
 	h := backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}
 	_, err = v.write(ctx, filesDir+e.Name, backup.File, h, func(w io.Writer) error {
 		return copyExact(w, f, e.Size)
