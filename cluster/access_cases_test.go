@@ -28,12 +28,15 @@ func (w *accessWorld) want(want verdict, node string, by caller, r route) {
 }
 
 // No state of a node makes a cluster without tokens deny a call, or withhold what the node has.
-func TestAccess_AClusterWithoutTokensServesEveryone(t *testing.T) {
+func TestAccess_AClusterWithoutTokensServesEveryone(t *testing.T) { checkWithoutTokens(t, sample) }
+
+func checkWithoutTokens(t *testing.T, cross pairing) {
 	routes := allRoutes(t)
 	withAndWithoutTLS(t, func(t *testing.T, secure bool) {
 		a := &accessTable{accessWorld: newAccessWorld(t, secure, "n1", "n2", "n3")}
 		a.cells = cross(routes, []caller{stranger, {name: "unknown", token: "unknown"}})
 		leader, follower, node := a.three()
+		a.submit(a.nodes[leader])
 		check := func(id, state string, needed func(route) bool) {
 			chosen := func(i int) bool { return needed(a.cells[i].to) }
 			a.askAll(id, chosen, func(i int, v verdict, response string) {
@@ -70,6 +73,7 @@ func TestAccess_ANodeThatMissedAllTokensOpensWithTheCluster(t *testing.T) {
 		w.createToken(leader, "root", "admin", "")
 		time.Sleep(noticeTime)
 		w.want(unavailable, node, stranger, ownMetrics)
+		w.want(unavailable, node, stranger, route{path: "/readyz"})
 		w.settle(leader, follower)
 		w.lag(follower) // it keeps the token, which must not count against the leader's word
 		w.release(node)
@@ -77,6 +81,40 @@ func TestAccess_ANodeThatMissedAllTokensOpensWithTheCluster(t *testing.T) {
 		time.Sleep(noticeTime)
 		w.want(allowed, node, stranger, ownMetrics)
 		w.want(allowed, node, stranger, submitJob)
+	})
+}
+
+// The log may hold a time without tokens between two times with them.
+func TestAccess_ANodeThatReplaysTheLastRevocationStaysClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newAccessWorld(t, true, "n1", "n2", "n3")
+		leader, _, node := w.three()
+		w.createToken(leader, "root", "admin", "")
+		w.settle(leader, node)
+		w.lag(node)
+		w.revokeToken(leader, "root")
+		revoked, _ := w.nodes[leader].Machine().Applied()
+		w.createToken(leader, "root", "admin", "")
+		w.lagAfter(node, revoked)
+		w.caughtUp(revoked, node)
+		if w.nodes[node].Machine().Tokens() != nil {
+			t.Fatal("the node has gone past the time without tokens")
+		}
+		w.want(unavailable, node, stranger, ownMetrics)
+	})
+}
+
+// Callers must not notice that a follower has the revocation of the last token confirmed.
+func TestAccess_FollowersOpenAtOnceWithTheLastRevocation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newAccessWorld(t, false, "n1", "n2", "n3")
+		leader, follower, _ := w.three()
+		w.createToken(leader, "root", "admin", "")
+		w.settle(leader, follower)
+		w.revokeToken(leader, "root")
+		revoked, _ := w.nodes[leader].Machine().Applied()
+		w.caughtUp(revoked, follower)
+		w.want(allowed, follower, stranger, submitJob)
 	})
 }
 

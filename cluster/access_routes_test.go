@@ -41,6 +41,8 @@ const (
 	someID     = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 )
 
+var briefStatus = route{path: rpcPath + "ClusterStatus", body: `{"brief":true}`, local: true}
+
 // handlers has a row for each place where the node's source registers a handler, by the source text
 // of its pattern. The requests are valid enough to pass every check that precedes authorization.
 func handlers(pages []string) map[string][]route {
@@ -69,7 +71,7 @@ func handlers(pages []string) map[string][]route {
 		`"GET " + Path + "{$}"`:    {{path: "/ui/", local: true}},
 		`"GET " + Path + "{page}"`: append(pageRoutes, route{path: "/ui/jobs?live", local: true}),
 		`"POST " + Path + "do"`: {{
-			path: "/ui/do", kind: "application/x-www-form-urlencoded", body: "do=queue.pause&name=billing&token=form",
+			path: "/ui/do", kind: "application/x-www-form-urlencoded", body: "do=queue.resume&name=default&token=form",
 		}},
 
 		`"GET " + Path + "assets/"`:             {{path: "/ui/assets/style.css", public: true}},
@@ -120,7 +122,7 @@ func rpcRoutes() (all []route) {
 		all = append(all, r, route{path: r.path, body: r.body, kind: r.kind, relayed: true})
 	}
 	stale := route{path: rpcPath + "ListJobs", body: `{"consistency":"CONSISTENCY_STALE"}`, local: true}
-	return append(all, stale)
+	return append(all, stale, briefStatus)
 }
 
 // allRoutes returns the requests of all rows. It fails if a handler has no row, or a row no handler.

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -41,14 +40,16 @@ type accessTable struct {
 	reference []verdict
 }
 
-// cross pairs routes with callers. The whole product takes too long for each run of the tests, so by
-// default each route gets one caller, in turn. Routes that reveal or change the most get all.
-func cross(routes []route, callers []caller) (cells []cell) {
-	full := os.Getenv("FANFOLD_TEST_FULL") != "" && !testing.Short()
-	always := []string{"/backup", "/metrics", "/ui/jobs", "/v1/jobs", rpcPath + "CreateToken"}
+// pairing chooses the cells of a table.
+type pairing func(routes []route, callers []caller) []cell
+
+// sample is the pairing of the default run, for which all pairs take too long. Each route gets one
+// caller, in turn, and the routes that reveal or change the most get all.
+func sample(routes []route, callers []caller) (cells []cell) {
+	always := []string{"/backup", "/metrics", "/ui/jobs", "/v1/jobs", rpcPath + "CreateToken", briefStatus.path}
 	for i, r := range routes {
 		for j, by := range callers {
-			if full || slices.Contains(always, r.path) || i%len(callers) == j {
+			if slices.Contains(always, r.path) || i%len(callers) == j {
 				cells = append(cells, cell{by: by, to: r})
 			}
 		}
@@ -96,8 +97,7 @@ func (a *accessTable) check(node string, state nodeState) {
 	deniedByLeader := func(i int) bool { return a.reference[i] == denied }
 	a.askAll(node, deniedByLeader, func(i int, v verdict, response string) {
 		c := a.cells[i]
-		answersItself := !c.to.relayed || c.by.header != nil // a forwarded call is not passed on again
-		brief := state.lacksTokens && c.to.path == rpcPath+"ClusterStatus" && answersItself
+		brief := state.lacksTokens && c.to == briefStatus
 		stale := (c.to.local || c.to.public) && slices.Contains(state.missed, c.by.name)
 		if v == allowed && !brief && !stale {
 			mu.Lock()
@@ -109,10 +109,6 @@ func (a *accessTable) check(node string, state nodeState) {
 		slices.Sort(wrong)
 		examples := strings.Join(wrong[:min(len(wrong), 10)], "\n")
 		a.t.Errorf("a node that %s allows %d calls that the leader denies, such as:\n%s", state.name, len(wrong), examples)
-	}
-	_, status := a.call(node, caller{}, route{path: rpcPath + "ClusterStatus", body: "{}"})
-	if strings.Contains(status, `"counters":{`) {
-		a.t.Errorf("a node that %s shows its whole status to anyone", state.name)
 	}
 	if after := a.effects(); after != before {
 		a.t.Errorf("denied calls at a node that %s changed the cluster from %s to %s", state.name, before, after)
@@ -204,7 +200,9 @@ func (a *accessTable) askLeader(leader string, strangers []caller) {
 }
 
 // What the leader rejects, no node allows, whatever state it is in.
-func TestAccess_NoNodeAllowsWhatTheLeaderRejects(t *testing.T) {
+func TestAccess_NoNodeAllowsWhatTheLeaderRejects(t *testing.T) { checkEveryState(t, sample) }
+
+func checkEveryState(t *testing.T, cross pairing) {
 	routes := allRoutes(t)
 	withAndWithoutTLS(t, func(t *testing.T, secure bool) {
 		a := &accessTable{accessWorld: newAccessWorld(t, secure, "n1", "n2", "n3")}

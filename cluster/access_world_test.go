@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -31,7 +32,7 @@ type accessWorld struct {
 	certs   string // the directory of the CA; "" without TLS
 	clients map[string]*http.Client
 
-	lagging sync.Map // Raft addresses that get heartbeats, but no entries
+	lagging sync.Map // by Raft address: the last entry that a node may get
 	alone   sync.Map // IDs of the nodes that cannot reach the others' APIs
 }
 
@@ -142,7 +143,10 @@ func (w *accessWorld) settle(leader string, ids ...string) {
 }
 
 // lag keeps the log from a node, which still knows its leader.
-func (w *accessWorld) lag(id string)     { w.lagging.Store(w.address(id), true) }
+func (w *accessWorld) lag(id string) { w.lagAfter(id, 0) }
+
+func (w *accessWorld) lagAfter(id string, index uint64) { w.lagging.Store(w.address(id), index) }
+
 func (w *accessWorld) release(id string) { w.lagging.Delete(w.address(id)) }
 
 // restartAlone cuts a node's power, and starts it where it can reach no other.
@@ -169,10 +173,16 @@ func (l laggingTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddres
 func (l laggingTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, res *raft.AppendEntriesResponse,
 ) error {
-	if _, lags := l.w.lagging.Load(to); lags && len(q.Entries) > 0 {
-		return errors.New("the link is too slow")
+	last, lags := l.w.lagging.Load(to)
+	if !lags || len(q.Entries) == 0 {
+		return l.InmemTransport.AppendEntries(id, to, q, res)
 	}
-	return l.InmemTransport.AppendEntries(id, to, q, res)
+	part := *q
+	part.Entries = slices.DeleteFunc(slices.Clone(q.Entries), func(e *raft.Log) bool { return e.Index > last.(uint64) })
+	if len(part.Entries) > 0 {
+		_ = l.InmemTransport.AppendEntries(id, to, &part, res) // the leader must not learn of it
+	}
+	return errors.New("the link is too slow")
 }
 
 // open sends a request, and returns when the response has begun.

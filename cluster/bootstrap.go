@@ -151,7 +151,7 @@ func (n *Node) checkBootstrapPeer(address string, theirs *apiv1.ClusterStatusRes
 func (n *Node) prepareJoin(ctx context.Context, through string) (joined bool, err error) {
 	// The log may deliver years of jobs before the first token, so ask before it starts.
 	if n.askForTokens(ctx, through) == tokenprobe.Exist {
-		n.setMissedTokens(true)
+		n.noteTokens(true)
 	}
 	raftAddress := cmp.Or(n.cfg.RaftAdvertise, n.cfg.APIAdvertise)
 	clusterID, err := n.callAddNode(ctx, through, raftAddress, n.cfg.APIAdvertise, emptyNode)

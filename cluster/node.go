@@ -51,7 +51,7 @@ type Node struct {
 	memory        *capacity.Memory
 	http          *http.Client // for this node's own calls; adds its token
 	forwarding    *http.Client // for calls on behalf of others; shares the connections of http
-	tokens        tokenNews
+	tokens        tokenNote
 	secure        *transport.TLS // nil: without TLS
 	dialed        transport.Dialed
 	hashes        recentHashes
@@ -134,6 +134,7 @@ func Open(cfg Config) (*Node, error) {
 		memory:         capacity.NewMemory(cfg.plan()),
 		diskChanged:    make(chan struct{}, 1),
 		peerClosed:     make(chan struct{}, 1),
+		tokens:         tokenNote{recheck: make(chan struct{}, 1)},
 		exited:         make(chan struct{}),
 		ended:          make(chan struct{}),
 	}
@@ -186,7 +187,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.openHistory()
-	n.tokens.missed.Store(n.identity.MissedTokens)
+	n.tokens.set.Store(n.identity.Tokens || n.Machine().Tokens() != nil)
 	n.warnIfIgnoringTokens()
 	n.forwarding = newHTTPClient(n.cfg, n.secure)
 	n.http = &http.Client{Transport: &wire.Bearer{Token: n.ownToken, By: n.forwarding.Transport}}
@@ -223,9 +224,9 @@ func (n *Node) apiConfig() api.Config {
 		Streams:      n.streams,
 		Memory:       n.memory,
 
-		OwnerSecret:     n.cfg.OwnerSecret,
-		MissedTokens:    n.tokens.missed.Load,
-		ConfirmNoTokens: n.confirmNoTokens,
+		OwnerSecret:         n.cfg.OwnerSecret,
+		TokensNoted:         n.tokens.set.Load,
+		MayForwardUnchecked: n.mayForwardUnchecked,
 	}
 }
 
@@ -270,7 +271,10 @@ func (n *Node) openState() error {
 	if n.replica, err = replica.Open(dir, options, n.logger, n.watch, n.fail); err != nil {
 		return classifyStateError(err)
 	}
-	n.replica.AfterApply = n.learnClusterID
+	n.replica.AfterApply = func() {
+		n.learnClusterID()
+		n.noteAppliedTokens()
+	}
 	n.closers = append(n.closers, n.replica.Close)
 	return nil
 }
@@ -433,13 +437,17 @@ func (n *Node) LeaderAPI() (address string, known bool) {
 }
 
 // waitWhileCalm blocks while no connection can fail (see Config.Calm).
-func (n *Node) waitWhileCalm(ctx context.Context) {
+func (n *Node) waitWhileCalm(ctx context.Context) { n.waitWhileCalmOr(ctx, nil) }
+
+// waitWhileCalmOr is waitWhileCalm, but also returns when it receives from wake.
+func (n *Node) waitWhileCalmOr(ctx context.Context, wake <-chan struct{}) {
 	if n.cfg.Calm == nil {
 		return
 	}
 	if calm := n.cfg.Calm(); calm != nil {
 		select {
 		case <-calm:
+		case <-wake:
 		case <-ctx.Done():
 		}
 	}

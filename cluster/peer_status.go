@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -33,7 +34,9 @@ type peerStatus struct {
 	maxVersion uint32        // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
-	slowDisk bool // its appends to the log take too long
+	// checksForwarded says that it does not trust a forwarded call for the sender's certificate alone.
+	checksForwarded bool
+	slowDisk        bool // its appends to the log take too long
 	// ahead is how far its wall clock is ahead of this node's, with an error of up to half of
 	// roundTrip.
 	ahead, roundTrip time.Duration
@@ -176,6 +179,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
+	peer.checksForwarded = response.Header().Get(tokenprobe.ChecksHeader) != ""
 	peer.roundTrip = peer.at.Sub(asked)
 	peer.time = peerTimeOf(s, peer.roundTrip)
 	if s.GetNowMs() != 0 {

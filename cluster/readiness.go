@@ -59,6 +59,9 @@ func (n *Node) Unready() string {
 	if _, leads := n.Leading(); !leads && !n.caughtUp.Load() {
 		return "the node has not caught up with the leader since it started"
 	}
+	if n.tokens.overdue.Load() && n.missedTokens() {
+		return "the node has not received the cluster's tokens"
+	}
 	return ""
 }
 

@@ -10,37 +10,63 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 )
 
-// tokenNews is what a node whose state has no tokens has learned about them from the others.
+// tokenNote records that the cluster has had tokens, and that no leader has said otherwise since.
 //
-// Such a state does not show that the cluster has none: the node may be new, have lost its disk, or
-// be cut off from the log. So it asks whenever it may be behind. If the others have tokens, it notes
-// that in node.json, and rejects callers until it has them too. A cluster without tokens never has
-// the note, so it keeps serving without a leader.
-type tokenNews struct {
-	mu              sync.Mutex  // keeps missed and node.json in the same order
-	missed          atomic.Bool // the note; every request reads it, so it must not wait for the disk
-	confirmedAbsent atomic.Bool // since this node started, a leader has said that there are none
+// A state without tokens does not show that the cluster has none. The node may be new, have lost its
+// disk, be cut off from the log, or be replaying a time between two tokens. So a node notes in
+// node.json when it applies a token or hears of one, and while it has the note but no tokens, it
+// rejects callers. A cluster that never had tokens never has the note, and keeps serving without a
+// leader.
+type tokenNote struct {
+	mu      sync.Mutex    // keeps set and node.json in the same order
+	set     atomic.Bool   // every request reads it, so it must not wait for the disk
+	overdue atomic.Bool   // the node has had the note but no tokens for two checks in a row
+	recheck chan struct{} // capacity 1: the state may have lost its last token
 }
 
 // tokenProbeInterval is how often a node without tokens asks for them while it may be behind.
 const tokenProbeInterval = time.Second
 
-// watchTokens keeps the note of missed tokens correct, until ctx is done.
+// missedTokens reports whether the cluster has tokens that this node's state lacks.
+func (n *Node) missedTokens() bool { return n.tokens.set.Load() && n.Machine().Tokens() == nil }
+
+// noteAppliedTokens is called after entries were applied.
+func (n *Node) noteAppliedTokens() {
+	has := n.Machine().Tokens() != nil
+	switch noted := n.tokens.set.Load(); {
+	case has && !noted:
+		n.noteTokens(true)
+	case !has && noted && !n.tokens.overdue.Load(): // a long replay must not ask after every batch
+		select {
+		case n.tokens.recheck <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// watchTokens keeps the note correct, until ctx is done.
 func (n *Node) watchTokens(ctx context.Context) error {
 	ticker := time.NewTicker(tokenProbeInterval)
 	defer ticker.Stop()
-	for {
-		if _, leads := n.Leading(); leads || n.Machine().Tokens() != nil {
-			n.setMissedTokens(false)
+	for missedBefore := false; ; {
+		_, leads := n.Leading()
+		if has := n.Machine().Tokens() != nil; has || leads {
+			n.noteTokens(has)
 		} else if n.mayHaveMissedTokens() {
 			n.probeTokens(ctx)
 		}
+		missed := n.missedTokens()
+		if overdue := missed && missedBefore; n.tokens.overdue.Swap(overdue) != overdue && overdue {
+			n.logger.Info("the cluster has tokens that this node has not received yet; it rejects callers until it has")
+		}
+		missedBefore = missed
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-n.tokens.recheck:
 		case <-ticker.C:
+			n.waitWhileCalmOr(ctx, n.tokens.recheck)
 		}
-		n.waitWhileCalm(ctx)
 	}
 }
 
@@ -48,50 +74,39 @@ func (n *Node) watchTokens(ctx context.Context) error {
 // everything when it last polled the leader.
 func (n *Node) mayHaveMissedTokens() bool {
 	i := n.instance.Load()
-	if i == nil {
+	if i == nil || n.tokens.set.Load() {
 		return true
 	}
 	_, id := i.raft.LeaderWithID()
 	leader, _ := n.peers.get(string(id))
-	current := time.Since(leader.at) < 2*peerPollInterval && leader.lead <= 0
-	return !current || n.tokens.missed.Load()
+	return time.Since(leader.at) >= 2*peerPollInterval || leader.lead > 0
 }
 
 // probeTokens asks the leader whether the cluster has tokens, and the other nodes if it does not
 // answer. Only the leader can say that there are none.
 func (n *Node) probeTokens(ctx context.Context) {
-	if n.askLeaderForTokens(ctx) != tokenprobe.Unknown || n.tokens.missed.Load() {
+	if leader, known := n.LeaderAPI(); known {
+		if answer := n.askForTokens(ctx, leader); answer == tokenprobe.Exist || answer == tokenprobe.Absent {
+			n.noteTokens(answer == tokenprobe.Exist)
+			return
+		}
+	}
+	if n.tokens.set.Load() {
 		return
 	}
 	addresses := n.seedAddresses()
 	if i := n.instance.Load(); i != nil {
 		addresses = n.knownAPIAddresses(i)
 	}
-	answers := make(chan tokenprobe.Answer, len(addresses))
+	var calls sync.WaitGroup
 	for _, address := range addresses {
-		go func() { answers <- n.askForTokens(ctx, address) }()
+		calls.Go(func() {
+			if n.askForTokens(ctx, address) == tokenprobe.Exist {
+				n.noteTokens(true)
+			}
+		})
 	}
-	for range addresses {
-		if <-answers == tokenprobe.Exist {
-			n.setMissedTokens(true)
-		}
-	}
-}
-
-// askLeaderForTokens asks the leader, if one is known, and records its answer.
-func (n *Node) askLeaderForTokens(ctx context.Context) tokenprobe.Answer {
-	leader, known := n.LeaderAPI()
-	if !known {
-		return tokenprobe.Unknown
-	}
-	answer := n.askForTokens(ctx, leader)
-	if answer != tokenprobe.Unknown {
-		n.setMissedTokens(answer == tokenprobe.Exist)
-	}
-	if answer == tokenprobe.Absent {
-		n.tokens.confirmedAbsent.Store(true)
-	}
-	return answer
+	calls.Wait()
 }
 
 func (n *Node) askForTokens(ctx context.Context, address string) tokenprobe.Answer {
@@ -100,24 +115,37 @@ func (n *Node) askForTokens(ctx context.Context, address string) tokenprobe.Answ
 	return tokenprobe.Ask(ctx, n.forwarding, address, n.ClusterID())
 }
 
-// confirmNoTokens implements api.Config.ConfirmNoTokens.
-func (n *Node) confirmNoTokens(ctx context.Context) bool {
-	if n.tokens.missed.Load() {
-		return false
+// mayForwardUnchecked implements api.Config.MayForwardUnchecked.
+//
+// Over TLS, a node before release 0.6 trusts every call that comes with a node's certificate. Such a
+// node is asked before each call, because the first token can be created at any moment. Without TLS,
+// it rejects the call itself.
+func (n *Node) mayForwardUnchecked(ctx context.Context, address string) bool {
+	if n.secure == nil {
+		return true
 	}
-	return n.caughtUp.Load() || n.tokens.confirmedAbsent.Load() || n.askLeaderForTokens(ctx) == tokenprobe.Absent
+	if peer, fresh := n.peers.get(n.memberAtAPI(address)); fresh && peer.checksForwarded {
+		return true
+	}
+	answer := n.askForTokens(ctx, address)
+	if leader, known := n.LeaderAPI(); answer == tokenprobe.Unknown && known && leader != address {
+		answer = n.askForTokens(ctx, leader) // a follower before release 0.5 does not say
+	}
+	return answer == tokenprobe.Absent || answer == tokenprobe.NoneHere
 }
 
-// setMissedTokens sets or clears the note that the cluster has tokens which this node lacks.
-func (n *Node) setMissedTokens(missed bool) {
+// noteTokens sets or clears the note. It is not cleared while the state has tokens, because the
+// leader's answer may be older than they are.
+func (n *Node) noteTokens(exist bool) {
 	n.tokens.mu.Lock()
 	defer n.tokens.mu.Unlock()
-	missed = missed && n.Machine().Tokens() == nil
-	if n.tokens.missed.Swap(missed) != missed && missed {
-		n.logger.Info("the cluster has tokens that this node has not received yet; it rejects callers until it has")
+	exist = exist || n.Machine().Tokens() != nil
+	if n.tokens.set.Swap(exist) && !exist {
+		n.logger.Warn("AUTHENTICATION IS OFF: the last token was revoked, so every caller is an admin; " +
+			"create a token with `fanfold token create NAME --role admin`")
 	}
-	// After a failure the note holds in memory, and the next probe writes it again.
-	if err := n.changeIdentity(func(id *datadir.Identity) { id.MissedTokens = missed }); err != nil {
+	// After a failure the note holds in memory, and the next check writes it again.
+	if err := n.changeIdentity(func(id *datadir.Identity) { id.Tokens = exist }); err != nil {
 		n.logger.Warn("cannot record whether the cluster has tokens", "error", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -40,6 +41,10 @@ func (s *server) ClusterStatus(
 	if err := s.authorize(ctx, req.Msg); err != nil {
 		return nil, s.fail(err)
 	}
+	a := authz.FromContext(ctx)
+	if a.StatusOnly() && (!req.Msg.GetBrief() || req.Msg.GetWithInternalErrors()) {
+		return nil, s.fail(authz.ErrMissedTokens)
+	}
 	if req.Header().Get(verifyLeaderHeader) != "" {
 		eng, err := s.leaderEngine()
 		if err == nil {
@@ -65,10 +70,7 @@ func (s *server) ClusterStatus(
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
 	}
 	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
-	switch a := authz.FromContext(ctx); {
-	case a.StatusOnly() && req.Msg.GetWithInternalErrors(): // an empty list would mean that there are none
-		return nil, s.fail(authz.ErrMissedTokens)
-	case a.StatusOnly():
+	switch {
 	case len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork: // the rest covers all namespaces
 	case req.Msg.GetWithInternalErrors():
 		stored, err := s.host.Machine().StoredIncidents() // after Status, so that it covers AppliedIndex
@@ -101,7 +103,9 @@ func (s *server) ClusterStatus(
 			NewestVersion: n.NewestVersion, Behind: n.Behind, StalledMs: n.Stalled.Milliseconds(),
 			ClockAheadMs: n.ClockAhead.Milliseconds()})
 	}
-	return connect.NewResponse(res), nil
+	response := connect.NewResponse(res)
+	response.Header().Set(tokenprobe.ChecksHeader, "1")
+	return response, nil
 }
 
 // membershipError turns a plain error of a membership change into a rejection, because its message

@@ -157,7 +157,7 @@ func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], 
 		return nil, wireError(s.notLeader())
 	}
 	out := connect.NewRequest(req.Msg)
-	if err := s.markForwarded(ctx, out.Header()); err != nil {
+	if err := s.markForwarded(ctx, out.Header(), leader); err != nil {
 		return nil, s.fail(err)
 	}
 	if namespace := req.Header().Get(wire.NamespaceHeader); namespace != "" {
@@ -172,33 +172,25 @@ func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], 
 	return connect.NewResponse(res.Msg), nil
 }
 
-// markForwarded prepares the headers of a request that is forwarded or relayed for the caller in
-// ctx, or says why it must not be sent.
-//
-// A node before release 0.6 trusts every call that comes with a node's certificate. So a node that
-// cannot vouch for a caller first makes sure that the cluster has no tokens. Without a leader there
-// is nobody to ask, and operators still need to reach the other members.
-func (s *server) markForwarded(ctx context.Context, h http.Header) error {
+// markForwarded prepares the headers of a request that is forwarded or relayed to an address for the
+// caller in ctx, or says why it must not be sent.
+func (s *server) markForwarded(ctx context.Context, h http.Header, to string) error {
 	a, denied := s.auth.Caller(ctx)
 	if denied != nil {
 		return denied
 	}
-	if s.auth.MarkForwarded(a, h) || s.cfg.IgnoreTokens {
-		return nil
-	}
 	if a.StatusOnly() {
 		return authz.ErrMissedTokens
 	}
-	if _, known := s.host.LeaderAPI(); known && !s.cfg.ConfirmNoTokens(ctx) {
-		return errUnconfirmed
+	vouched := s.auth.MarkForwarded(a, h)
+	if vouched || s.cfg.IgnoreTokens || s.cfg.MayForwardUnchecked(ctx, to) {
+		return nil
 	}
-	return nil
-}
-
-var errUnconfirmed = &fsm.Refusal{
-	Code: convert.CodeNoLeader, RetryAfterMS: noLeaderRetryMS,
-	Message: "this node is catching up, and the leader has not confirmed that callers need no token: " +
-		"try again, or use another node",
+	return &fsm.Refusal{
+		Code: convert.CodeNoLeader, RetryAfterMS: noLeaderRetryMS,
+		Message: "the node at " + to + " is unreachable, or has tokens that this node has not received yet: " +
+			"try again, or use another node",
+	}
 }
 
 // forwardFailed converts the error of a forwarded call. The leader's own errors pass unchanged. A

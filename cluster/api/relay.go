@@ -96,7 +96,7 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			out.Header[name] = values
 		}
 	}
-	if err := s.markForwarded(ctx, out.Header); err != nil {
+	if err := s.markForwarded(ctx, out.Header, address); err != nil {
 		rejectWith(connect.NewErrorWriter(), w, r, s.errorInfo(err))
 		return
 	}

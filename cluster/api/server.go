@@ -80,12 +80,12 @@ type Config struct {
 	IgnoreTokens bool
 	// OwnerSecret is cluster.Config.OwnerSecret.
 	OwnerSecret string
-	// MissedTokens reports whether another node has shown that the cluster has tokens, which this
-	// node's state lacks. Default: never.
-	MissedTokens func() bool
-	// ConfirmNoTokens reports whether the leader has confirmed, since this node started, that the
-	// cluster has no tokens. It may ask the leader. Default: always.
-	ConfirmNoTokens func(context.Context) bool
+	// TokensNoted reports whether the cluster is known to have tokens, even if this node's state lacks
+	// them. Default: never.
+	TokensNoted func() bool
+	// MayForwardUnchecked reports whether it is safe to send the node at an address a call whose caller
+	// this node could not check. It may ask that node. Default: always.
+	MayForwardUnchecked func(ctx context.Context, address string) bool
 	// BrowserHosts is cluster.Config.BrowserHosts.
 	BrowserHosts []string
 }
@@ -133,11 +133,11 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.Zones == nil {
 		cfg.Zones = zones.Newest
 	}
-	if cfg.MissedTokens == nil {
-		cfg.MissedTokens = func() bool { return false }
+	if cfg.TokensNoted == nil {
+		cfg.TokensNoted = func() bool { return false }
 	}
-	if cfg.ConfirmNoTokens == nil {
-		cfg.ConfirmNoTokens = func(context.Context) bool { return true }
+	if cfg.MayForwardUnchecked == nil {
+		cfg.MayForwardUnchecked = func(context.Context, string) bool { return true }
 	}
 	s := &server{
 		host:   h,
@@ -208,7 +208,7 @@ func (s *server) authenticator() *authz.Authenticator {
 		IgnoreTokens: s.cfg.IgnoreTokens,
 		OwnerSecret:  s.cfg.OwnerSecret,
 		Now:          s.cfg.Now,
-		MissedTokens: s.cfg.MissedTokens,
+		TokensNoted:  s.cfg.TokensNoted,
 		Public:       func(r *http.Request) bool { return needsNoToken(r, pages) },
 		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) || s.isLivePage(r) },
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },

@@ -87,7 +87,7 @@ func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueReques
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
 	req := connect.NewRequest(q)
-	if err := s.markForwarded(ctx, req.Header()); err != nil {
+	if err := s.markForwarded(ctx, req.Header(), leader); err != nil {
 		return err
 	}
 	stream, err := s.peers.client(leader).ReadValue(call, req)

@@ -34,10 +34,10 @@ type Identity struct {
 	// has listened itself. The checksum omits them too.
 	ListenedRaft string `json:"listened_raft,omitempty"`
 	ListenedAPI  string `json:"listened_api,omitempty"`
-	// MissedTokens says that the cluster has tokens which this node's state lacks. The checksum omits
+	// Tokens says that the cluster has tokens, even if this node's state lacks them. The checksum omits
 	// it too.
-	MissedTokens bool   `json:"missed_tokens,omitempty"`
-	Sum          uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
+	Tokens bool   `json:"tokens,omitempty"`
+	Sum    uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

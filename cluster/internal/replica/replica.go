@@ -130,7 +130,7 @@ func (r *Replica) applyConfiguration(l *raft.Log) error {
 		return err
 	}
 	if memberCount(l.Data) < memberCount(before) {
-		return r.Flush() // a removal revokes the node's certificate; see afterTokenChange
+		return r.Flush() // a removal revokes the node's certificate, which a restart must not undo
 	}
 	return nil
 }
@@ -204,8 +204,10 @@ func (r *Replica) applyCommands(logs []*raft.Log, responses []any) error {
 		results, err = m.Apply(entries)
 		return err
 	})
+	// A node that restarts serves the state of its last flush until it has a leader. That must not
+	// bring back a revoked token, so a change of the tokens is durable before it is acknowledged.
 	if err == nil && r.Machine().Tokens() != tokens {
-		err = r.afterTokenChange()
+		err = r.Flush()
 	}
 	if err != nil {
 		return err
@@ -217,17 +219,6 @@ func (r *Replica) applyCommands(logs []*raft.Log, responses []any) error {
 		r.AfterApply()
 	}
 	return nil
-}
-
-// afterTokenChange makes a change of the tokens durable before it is acknowledged. A node that
-// restarts serves the state of its last flush until it has a leader, and would otherwise accept a
-// revoked token again, or require none.
-func (r *Replica) afterTokenChange() error {
-	if r.Machine().Tokens() == nil {
-		r.logger.Warn("AUTHENTICATION IS OFF: the last token was revoked, so every caller is an admin; " +
-			"create a token with `fanfold token create NAME --role admin`")
-	}
-	return r.Flush()
 }
 
 // write runs do to change the state. An error or a panic stops the process and prevents all later

@@ -1,7 +1,7 @@
 // Package tokenprobe asks another node whether its cluster has tokens.
 //
-// It calls ListTokens as a follower does for a caller without a token. Every release answers that in
-// a way that tells, with and without TLS, so the question needs no call of its own.
+// It uses calls that earlier releases have too. It calls ListTokens as a follower does for a caller
+// without a token, and asks a follower that does not reject this for its status.
 package tokenprobe
 
 import (
@@ -20,14 +20,20 @@ import (
 type Answer int
 
 const (
-	// Unknown is the answer of a node that is unreachable, belongs to another cluster, or has no
-	// tokens and does not lead.
+	// Unknown is the answer of a node that is unreachable or belongs to another cluster, and of a
+	// follower before release 0.5.
 	Unknown Answer = iota
 	// Exist is the answer of a node that holds tokens.
 	Exist
 	// Absent is the answer of a leader without tokens, whose term a quorum has confirmed.
 	Absent
+	// NoneHere is the answer of a follower that requires no token. It may be behind.
+	NoneHere
 )
+
+// ChecksHeader is set in the responses to ClusterStatus by the nodes that check the callers of
+// forwarded calls themselves, which is from release 0.6.
+const ChecksHeader = "Fanfold-Checks-Forwarded"
 
 // forwardedHeader is authz.ForwardedHeader. It keeps the other node from forwarding the call, and
 // from accepting this node's certificate in place of a token.
@@ -39,22 +45,49 @@ const maxResponse = 16 << 20
 // Ask asks the node at an API address. The client must add no token. cluster is the ID of this
 // node's cluster, or "" if it has none yet.
 func Ask(ctx context.Context, client *http.Client, address, cluster string) Answer {
-	list := connect.NewClient[apiv1.ListTokensRequest, apiv1.ListTokensResponse](
-		client, "http://"+address+apiv1connect.FanfoldListTokensProcedure, connect.WithReadMaxBytes(maxResponse))
-	req := connect.NewRequest(&apiv1.ListTokensRequest{})
-	req.Header().Set(forwardedHeader, "1")
-	if cluster != "" {
-		req.Header().Set(wire.ClusterHeader, cluster)
-	}
-	res, err := list.CallUnary(ctx, req)
+	to := node{client: client, address: address, cluster: cluster}
+	list, err := call[apiv1.ListTokensRequest, apiv1.ListTokensResponse](
+		ctx, to, apiv1connect.FanfoldListTokensProcedure)
 	switch {
-	case err == nil && len(res.Msg.GetTokens()) > 0: // an older leader with TLS, or one that ignores tokens
+	case len(list.GetTokens()) > 0: // an older leader with TLS, or one that ignores tokens
 		return Exist
 	case err == nil:
 		return Absent
 	case connect.CodeOf(err) == connect.CodeUnauthenticated && strings.Contains(err.Error(), "token"):
 		// A rejected certificate has the same code, and older nodes give no other sign.
 		return Exist
+	case !connect.IsWireError(err):
+		return Unknown
 	}
-	return Unknown
+	status, _ := call[apiv1.ClusterStatusRequest, apiv1.ClusterStatusResponse](
+		ctx, to, apiv1connect.FanfoldClusterStatusProcedure)
+	switch safeguards := status.GetSafeguards(); {
+	case safeguards == nil:
+		return Unknown
+	case safeguards.GetTokens():
+		return Exist
+	}
+	return NoneHere
+}
+
+// node is the node that is asked.
+type node struct {
+	client           *http.Client
+	address, cluster string
+}
+
+// call sends an empty request. It creates a client for that one method, because one for the whole
+// API costs more than the call.
+func call[Q, R any](ctx context.Context, to node, procedure string) (*R, error) {
+	req := connect.NewRequest(new(Q))
+	req.Header().Set(forwardedHeader, "1")
+	if to.cluster != "" {
+		req.Header().Set(wire.ClusterHeader, to.cluster)
+	}
+	method := connect.NewClient[Q, R](to.client, "http://"+to.address+procedure, connect.WithReadMaxBytes(maxResponse))
+	res, err := method.CallUnary(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
 }

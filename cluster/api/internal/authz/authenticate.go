@@ -21,9 +21,9 @@ type Authenticator struct {
 	OwnerSecret  string         // admits the application that embeds the node; "" if there is none
 	Now          func() time.Time
 
-	// MissedTokens reports whether another node has shown that the cluster has tokens. It matters only
+	// TokensNoted reports whether the cluster is known to have tokens. It matters only
 	// while this node's state has none.
-	MissedTokens func() bool
+	TokensNoted func() bool
 	// Public reports whether a request needs no authentication.
 	Public func(*http.Request) bool
 	// Stream reports whether a request can stay open indefinitely.

@@ -35,12 +35,9 @@ func (s *Authenticator) tokens() *fsm.Tokens {
 // knownTokens returns the cluster's tokens. A nil set means that it has none only if known is true;
 // otherwise this node has missed them.
 func (s *Authenticator) knownTokens() (set *fsm.Tokens, known bool) {
-	// The state is read last. A node stops reporting missed tokens when it has applied them, and the
-	// other order could see neither.
-	_, leading := s.Node.Leading()
-	missed := s.MissedTokens()
+	_, leading := s.Node.Leading() // first: the state of a leader is current
 	set = s.tokens()
-	return set, set != nil || leading || !missed
+	return set, set != nil || leading || !s.TokensNoted()
 }
 
 // hasNoTokens reports whether the cluster has no tokens, as far as this node knows.
@@ -50,10 +47,11 @@ func (s *Authenticator) hasNoTokens() bool {
 }
 
 // awaitTokens is knownTokens for a request. A ready node can hear of the first token a moment before
-// it applies it, so it waits for that if the caller has a token.
+// it applies it, and needs a moment to confirm that it has applied the revocation of the last. It
+// waits for that, except with the leader's polls.
 func (s *Authenticator) awaitTokens(q request) (set *fsm.Tokens, known bool) {
 	set, known = s.knownTokens()
-	if known || s.IgnoreTokens || q.secret == "" || q.rule.Status || s.Node.Unready() != "" {
+	if known || s.IgnoreTokens || q.rule.Status || s.Node.Unready() != "" {
 		return set, known
 	}
 	poll(q.Context(), func() bool {

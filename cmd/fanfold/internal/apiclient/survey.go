@@ -42,7 +42,7 @@ func (c *Client) Survey(ctx context.Context, timeout time.Duration) Survey {
 	s := Survey{Given: make([]Probe, len(c.addresses))}
 	var probes sync.WaitGroup
 	for i, address := range c.addresses {
-		probes.Go(func() { s.Given[i] = c.probe(ctx, address, timeout) })
+		probes.Go(func() { s.Given[i] = c.probe(ctx, address, timeout, false) })
 	}
 	probes.Wait()
 	var newest *apiv1.ClusterStatusResponse
@@ -58,7 +58,7 @@ func (c *Client) Survey(ctx context.Context, timeout time.Duration) Survey {
 	for i, address := range c.Members(ctx, newest) {
 		m := &s.Members[i]
 		m.Node = newest.GetNodes()[i]
-		probes.Go(func() { m.Probe = c.probe(ctx, address, timeout) })
+		probes.Go(func() { m.Probe = c.probeMember(ctx, address, timeout) })
 		if _, may := c.follow(m.Node.GetApiAddress()); may && Relayed(address) {
 			probes.Go(func() { m.Advertised = c.status(ctx, m.Node.GetApiAddress()) })
 		}
@@ -67,11 +67,23 @@ func (c *Client) Survey(ctx context.Context, timeout time.Duration) Survey {
 	return s
 }
 
-func (c *Client) probe(ctx context.Context, address string, timeout time.Duration) Probe {
+// probeMember settles for the brief status of a member that has not received the tokens yet, which
+// still shows why it does not catch up.
+func (c *Client) probeMember(ctx context.Context, address string, timeout time.Duration) Probe {
+	p := c.probe(ctx, address, timeout, false)
+	if connect.IsWireError(p.Err) && connect.CodeOf(p.Err) == connect.CodeUnavailable {
+		if brief := c.probe(ctx, address, timeout, true); brief.Err == nil {
+			return brief
+		}
+	}
+	return p
+}
+
+func (c *Client) probe(ctx context.Context, address string, timeout time.Duration, brief bool) Probe {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := time.Now()
-	res, err := c.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	res, err := c.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: brief}))
 	if err != nil {
 		return Probe{Address: address, Err: err}
 	}

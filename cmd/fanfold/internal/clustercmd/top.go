@@ -107,8 +107,10 @@ func usedSlots(w *apiv1.Worker) (n uint32) {
 
 func topTable(rows *output.Rows, v *topView) {
 	rows.Add(fmt.Sprintf("%d of %d nodes, leader %s", v.Reached, v.Nodes, output.Dash(v.Leader)))
-	rows.Add(fmt.Sprintf("per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
-		v.Rates.Submitted, v.Rates.Ended, v.Rates.Tasks, v.Rates.Failures))
+	if r := v.Rates; r != nil { // a token that is scoped to namespaces cannot read the cluster's counters
+		rows.Add(fmt.Sprintf("per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
+			r.Submitted, r.Ended, r.Tasks, r.Failures))
+	}
 	rows.Add()
 	for _, p := range v.Problems {
 		mark := "warn "
