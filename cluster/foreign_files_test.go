@@ -192,6 +192,19 @@ func TestOpen_RefusesToOverwriteAnotherFile(t *testing.T) {
 		}
 		refused(t, dir, "raft/stable.db")
 	})
+	t.Run("the log of another node", func(t *testing.T) {
+		dir, shared := t.TempDir(), t.TempDir()
+		theirs, err := WALLogs(shared)
+		if err != nil {
+			t.Fatal(err)
+		}
+		votes := &logstore.ChecksumStable{StableStore: theirs.Stable}
+		if err := errors.Join(votes.SetUint64([]byte(logstore.TermKey), 7), theirs.Close()); err != nil {
+			t.Fatal(err)
+		}
+		symlink(t, shared, filepath.Join(dir, "raft"))
+		refused(t, dir, "raft/stable.db")
+	})
 }
 
 func TestOpen_AcceptsANodesOwnFilesWithoutItsIdentity(t *testing.T) {

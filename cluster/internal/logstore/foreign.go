@@ -1,7 +1,6 @@
 package logstore
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -16,30 +15,26 @@ import (
 var walFile = regexp.MustCompile(`^(synced|[0-9a-f]{16}\.wal)$`)
 
 // FindForeign examines a raft directory that is not known to be a node's. It returns the path of
-// something that Open would overwrite or adopt although no node wrote it, or "".
+// something that Open would overwrite or adopt although it is not this node's, or "".
 //
-// Other programs that use hashicorp/raft have files with the same names and keys. Only a node
-// stores checksums of its votes, and it creates the stable store before it writes any entry.
+// A node writes its identity before it votes or stores an entry, and creates the stable store before
+// its log. So votes here belong to another program that uses hashicorp/raft, or, behind a symbolic
+// link, to another node.
 func FindForeign(dir string) (string, error) {
 	stable := filepath.Join(dir, StableFile)
-	var votes, checksums bool
 	found, err := exists(stable)
 	if err != nil {
 		return "", err
 	}
-	ok, err := isBolt(stable, func(bucket string, key []byte) error {
-		votes = true
-		checksums = checksums || bytes.HasPrefix(key, []byte(checksumPrefix))
-		return checkStableKey(bucket, key)
-	})
-	if !ok || votes && !checksums {
+	ok, err := isBolt(stable, rejectKey)
+	if !ok {
 		return stable, err
 	}
 	if found {
 		return "", nil
 	}
 	log := filepath.Join(dir, logFile)
-	if ok, err := isBolt(log, func(string, []byte) error { return durable.ErrCorrupt }); !ok {
+	if ok, err := isBolt(log, rejectKey); !ok {
 		return log, err
 	}
 	for _, unfinished := range []string{stable + durable.TemporarySuffix, log + durable.TemporarySuffix} {
@@ -49,6 +44,9 @@ func FindForeign(dir string) (string, error) {
 	}
 	return findWAL(filepath.Join(dir, logDir))
 }
+
+// rejectKey makes isBolt accept only an empty file.
+func rejectKey(string, []byte) error { return durable.ErrCorrupt }
 
 // isBolt reports whether path is missing, or is a valid bolt file whose keys pass a check.
 func isBolt(path string, key func(bucket string, key []byte) error) (bool, error) {

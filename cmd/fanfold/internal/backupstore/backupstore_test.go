@@ -140,7 +140,7 @@ func (w *world) Changes(_ context.Context, cluster string, after uint64, kept bo
 	case kept:
 		w.kept = after
 	}
-	return w.now(), w.log[after:min(int(after)+3, len(w.log))], nil
+	return w.now(), w.log[min(int(after), len(w.log)):min(int(after)+3, len(w.log))], nil
 }
 
 func (w *world) follow(every time.Duration, keep int) (stop func()) {
@@ -318,7 +318,7 @@ func TestFiles_StayAsLongAsABackupCanNeedThem(t *testing.T) {
 		w.has("*/jobs/a", 0)
 
 		w.must(errors.Join(os.RemoveAll(store), os.Truncate(w.vault.Path("files/large/30/c"), 40)))
-		if n, err := w.vault.RestoreFiles(ctx); n != 1 || !errors.Is(err, backup.ErrDamaged) {
+		if n, err := w.vault.RestoreFiles(ctx, production); n != 1 || !errors.Is(err, backup.ErrDamaged) {
 			w.t.Errorf("%d files are back, %v", n, err)
 		}
 		if got, err := os.ReadFile(filepath.Join(store, "jobs/b/part")); string(got) != "jobs/b/part" {

@@ -100,28 +100,13 @@ func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h ba
 	return h, err
 }
 
-// sortBackups sorts backups from oldest to newest. Names say nothing, because operators choose
-// them, and clocks go backwards, so the log index orders the backups of one cluster. Only the time
-// can order the rest: different clusters, and backups from nodes that sent no index. So all are
-// sorted by time, and then each cluster's are sorted by index among the places that they occupy.
+// sortBackups sorts backups from oldest to newest, by their headers. Names say nothing, because
+// operators choose them. The log index cannot decide either: after a node's disk was rolled back, the
+// abandoned history has the higher ones. Choose warns where time and index disagree.
 func sortBackups(all []Backup) {
-	slices.SortFunc(all, func(a, b Backup) int { return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Name, b.Name)) })
-	places := map[string][]int{}
-	for i, b := range all {
-		if b.Index > 0 {
-			places[b.Cluster] = append(places[b.Cluster], i)
-		}
-	}
-	for _, at := range places {
-		var own []Backup
-		for _, i := range at {
-			own = append(own, all[i])
-		}
-		slices.SortStableFunc(own, func(a, b Backup) int { return cmp.Compare(a.Index, b.Index) })
-		for n, i := range at {
-			all[i] = own[n]
-		}
-	}
+	slices.SortFunc(all, func(a, b Backup) int {
+		return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Name, b.Name))
+	})
 }
 
 // storeFailure returns the first error that is the store's, and says nothing about the file.
@@ -174,10 +159,10 @@ func (v *Vault) Choose(ctx context.Context, s Selection) (string, error) {
 	if err := v.mixed(all); err != nil && s.Cluster == "" {
 		v.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID", err, chosen.Cluster)
 	}
-	for _, b := range all {
-		if b.Cluster == chosen.Cluster && b.Index > 0 && b.Index < chosen.Index && b.Taken.After(chosen.Taken) {
-			v.Note("warning: %s is dated later than %s but has fewer log entries, so it counts as older: "+
-				"a clock was wrong, or the nodes' disks were rolled back", v.Path(b.Name), v.Path(chosen.Name))
+	for _, b := range slices.Backward(candidates) {
+		if b.Cluster == chosen.Cluster && chosen.Index > 0 && b.Index > chosen.Index {
+			v.Note("warning: using %s, but %s is dated earlier and has more log entries: the nodes' disks were "+
+				"rolled back, or a clock was wrong; in that case, name the other file", v.Path(chosen.Name), v.Path(b.Name))
 			break
 		}
 	}

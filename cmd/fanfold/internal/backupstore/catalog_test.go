@@ -1,6 +1,7 @@
 package backupstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -127,10 +128,10 @@ func TestChoose_GoesByHeadersAndSaysWhenItMayBeWrong(t *testing.T) {
 			Selection: Selection{Until: hour(3)},
 			want:      nameAt(2),
 		},
-		"a clock that went backwards": {
-			files:   []planted{{hour: 5, index: 10}, {hour: 2, index: 20}},
-			want:    nameAt(2),
-			warning: "a clock was wrong",
+		"a disk that was rolled back, or a clock that went backwards": {
+			files:   []planted{{hour: 2, index: 20}, {hour: 5, index: 10}},
+			want:    nameAt(5),
+			warning: nameAt(2) + " is dated earlier and has more log entries",
 		},
 		"a node that sent no index": {
 			files: []planted{{hour: 1, index: 10}, {hour: 2}},
@@ -235,6 +236,24 @@ func TestFollow_ResumesBesideOtherBackups(t *testing.T) {
 			w.has("*.backup", 2)
 		})
 	}
+}
+
+// After a disk was rolled back, the same indexes name other entries. Appending those would give a
+// restore a state that never existed.
+func TestFollow_StopsIfTheClusterIsBehindTheRepository(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.work(2)
+		taken, err := w.vault.Take(w.t.Context(), w, "")
+		w.must(err)
+		_, err = w.vault.writeChanges(w.t.Context(), production, []backup.Change{{Index: taken.Index + 1}})
+		w.must(err)
+		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+		defer cancel()
+		err = (&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 5}).Run(ctx)
+		if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "rolled back") {
+			w.t.Errorf("the follower ended with %v", err)
+		}
+	})
 }
 
 func TestReplay_WarnsIfTheChangesEndBeforeUntil(t *testing.T) {

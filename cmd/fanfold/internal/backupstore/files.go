@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -242,14 +243,19 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 }
 
 // RestoreFiles restores the files that are missing from v.Files, and returns how many it restored.
-// It continues past damaged copies and reports them together at the end.
-func (v *Vault) RestoreFiles(ctx context.Context) (n int, damaged error) {
+// cluster is the one that was backed up. It continues past damaged copies and reports them together
+// at the end.
+func (v *Vault) RestoreFiles(ctx context.Context, cluster string) (n int, damaged error) {
 	copies, errCopies := filesIn(ctx, v.store, filesDir)
 	files, err := filesIn(ctx, v.Files, "")
 	if err := errors.Join(err, errCopies); err != nil {
 		return 0, err
 	}
 	for name := range copies {
+		// That cluster may have been forgotten since, and then nobody would remove its hold again.
+		if hold, ok := storefiles.ParseHold(name); ok && hold.Cluster != cluster {
+			continue
+		}
 		// The listing omits files behind a link to a directory, and those that a running cluster has
 		// written since.
 		if _, there := files[name]; there || exists(ctx, v.Files, name) {

@@ -250,6 +250,9 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 		f.from, f.at = now.Index, now.Index
 		return false, nil
 	}
+	if now.Index < f.at {
+		return false, f.confirmRollback(ctx)
+	}
 	if len(all) == 0 {
 		return false, nil
 	}
@@ -265,6 +268,24 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	default:
 	}
 	return f.at < now.Index, nil
+}
+
+// confirmRollback is called when the cluster's log is behind the repository. After its disks were
+// rolled back, its next entries reuse stored indexes, and a restore would join the two histories. A
+// single response does not prove that, because one node can be a moment behind another.
+func (f *Follower) confirmRollback(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(FollowEvery / 2):
+	}
+	now, _, err := f.From.Changes(ctx, "", 0, false)
+	if err != nil || now.Cluster != f.cluster || now.Index >= f.at {
+		return err
+	}
+	return exit.With(exit.Conflict, "restore from it if that was a mistake, and otherwise use a new backup directory",
+		fmt.Errorf("%s has the log of cluster %s up to entry %d, but the nodes are at entry %d: their disks were rolled back",
+			f.Vault.Path(""), f.cluster, f.at, now.Index))
 }
 
 // takeBackup takes a full backup and then deletes old ones.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 )
@@ -75,6 +77,7 @@ func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
 	written := all[at]
 	p := pruning{lowestIndex: written.Index, earliest: written.Taken}
 	kept := 1
+	linked := v.linkTargets()
 	for i, b := range slices.Backward(all) {
 		_, dated := parseDated(b.Name)
 		recent := i > at || kept < keep
@@ -96,7 +99,7 @@ func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
 		}
 		// A stopped node's disk may have entries that no other backup has, or lack some, so the two
 		// kinds do not replace each other.
-		prunable := dated && b.stopped == written.stopped && !v.isLink(b.Name)
+		prunable := dated && b.stopped == written.stopped && !v.isLink(b.Name) && !linked[b.Name]
 		switch {
 		case prunable && !recent:
 			p.expired = append(p.expired, b)
@@ -112,6 +115,25 @@ func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
 		}
 	}
 	return p
+}
+
+// linkTargets returns the names of the repository's files to which a symbolic link beside them leads.
+// An operator makes such a link to keep a backup.
+func (v *Vault) linkTargets() map[string]bool {
+	targets := map[string]bool{}
+	if v.Dir == "" {
+		return targets
+	}
+	entries, _ := os.ReadDir(v.Dir) // the catalog has just listed it
+	for _, e := range entries {
+		if e.Type()&fs.ModeSymlink == 0 {
+			continue
+		}
+		if target, err := filepath.EvalSymlinks(v.Path(e.Name())); err == nil {
+			targets[filepath.Base(target)] = true
+		}
+	}
+	return targets
 }
 
 // noteSpared explains why the repository holds more than was asked for.

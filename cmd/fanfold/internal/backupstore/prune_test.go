@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -87,7 +88,7 @@ func TestRemoveOld_DeletesOnlyItsOwnAndWhatNoBackupNeeds(t *testing.T) {
 		},
 		"a clock that was ahead": {
 			files:   []planted{{hour: 9, index: 10}},
-			deleted: append([]string{nameAt(9), early, late}, copied...),
+			deleted: append([]string{early}, copied...),
 		},
 		"a backup that another process has taken meanwhile": {
 			files:   []planted{{hour: 6, index: 60}},
@@ -197,8 +198,32 @@ func TestRestoreFiles_ReplacesNothingBehindALink(t *testing.T) {
 	s.put(part, "the running cluster's")
 	s.link(filepath.Dir(part), filepath.Join(s.addDataStore(), "jobs/a"))
 	s.plantCopy("jobs/a/part", time.Time{})
-	n, err := s.RestoreFiles(t.Context())
+	n, err := s.RestoreFiles(t.Context(), production)
 	if got, _ := os.ReadFile(part); n != 0 || err != nil || string(got) != "the running cluster's" {
 		t.Errorf("%d restored, %v; the file is %q", n, err, got)
+	}
+}
+
+func TestRemoveOld_SparesTheTargetOfALink(t *testing.T) {
+	for _, link := range []string{handNamed, "known-good"} {
+		s := newShelf(t, planted{hour: 1, index: 10}, planted{hour: 2, index: 20})
+		s.link(nameAt(1), s.Path(link))
+		s.prunes(s.plant(planted{hour: 3, index: 30}), 1, nameAt(2))
+	}
+}
+
+// The hold of a cluster that was forgotten would keep its job's files for ever.
+func TestRestoreFiles_RestoresNoHoldOfAnotherCluster(t *testing.T) {
+	const job = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
+	s := newShelf(t)
+	store := s.addDataStore()
+	holds := map[string]string{}
+	for _, cluster := range []string{production, staging} {
+		holds[cluster] = storefiles.Hold{Cluster: cluster, Namespace: "0123456789abcdef", Job: job}.On(job)
+		s.plantCopy(holds[cluster], time.Time{})
+	}
+	n, err := s.RestoreFiles(t.Context(), production)
+	if _, missing := os.Stat(filepath.Join(store, holds[production])); n != 1 || err != nil || missing != nil {
+		t.Errorf("%d restored, %v; the cluster's own hold: %v", n, err, missing)
 	}
 }

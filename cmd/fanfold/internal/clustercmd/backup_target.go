@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -30,6 +31,8 @@ func checkBackupTarget(ctx context.Context, to *backupstore.Vault, name, keyFile
 		target, _ = os.Stat(path) // if it cannot be examined, writing reports why
 	}
 	switch {
+	case to.Dir != "" && slices.Contains(nodeNames, name) && isNodeFile(path): // even if it is absent now
+		return refuse("part of a node's data")
 	case target == nil:
 	case !target.Mode().IsRegular(): // a rename would remove a device or pipe, not write to it
 		return refuse("not a regular file")
@@ -73,7 +76,10 @@ func hasPrivateKey(path string) bool {
 	return bytes.Contains(start, []byte("PRIVATE KEY-----"))
 }
 
-// isNodeFile reports whether path is the identity of a node, or is in its state or log. It tries
+// nodeNames are the names that a node uses in its data directory (docs/formats.md).
+var nodeNames = []string{"node.json", "LOCK", "amended.json", "ballast", "history", "raft", "state"}
+
+// isNodeFile reports whether path is one of a node's files, or is in its state or log. It tries
 // the path as given and resolved, because a link may lead into a data directory, or out of one.
 func isNodeFile(path string) bool {
 	given, err := filepath.Abs(path)
@@ -85,15 +91,14 @@ func isNodeFile(path string) bool {
 }
 
 func inDataDir(path string) bool {
-	const identity = "node.json"
 	for ; filepath.Dir(path) != path; path = filepath.Dir(path) {
-		switch filepath.Base(path) {
-		case identity, "LOCK", "state", "raft":
-			_, errIdentity := os.Stat(filepath.Join(filepath.Dir(path), identity))
-			_, errState := os.Stat(filepath.Join(filepath.Dir(path), "state", "CURRENT"))
-			if errIdentity == nil && errState == nil {
-				return true
-			}
+		if !slices.Contains(nodeNames, filepath.Base(path)) {
+			continue
+		}
+		_, errIdentity := os.Stat(filepath.Join(filepath.Dir(path), "node.json"))
+		_, errState := os.Stat(filepath.Join(filepath.Dir(path), "state", "CURRENT"))
+		if errIdentity == nil && errState == nil {
+			return true
 		}
 	}
 	return false

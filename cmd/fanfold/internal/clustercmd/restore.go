@@ -82,7 +82,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers", p.ID,
 					filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
 			}
-			return restoreFiles(cmd.Context(), v)
+			return restoreFiles(cmd.Context(), v, done.Before)
 		},
 	}
 	from.addFlags(cmd)
@@ -118,14 +118,14 @@ func restoredAccess(tokens *fsm.Tokens, at time.Time) string {
 		at.Format(time.RFC3339), strings.Join(names, ", "))
 }
 
-func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
+func restoreFiles(ctx context.Context, v *backupstore.Vault, cluster string) error {
 	if v.Files == nil {
 		if n, _ := v.CountFiles(ctx); n > 0 { // only a hint, so a failure to list is ignored
 			v.Note("%d job files were not restored: set --files to their data store", n)
 		}
 		return nil
 	}
-	n, err := v.RestoreFiles(ctx)
+	n, err := v.RestoreFiles(ctx, cluster)
 	v.Note("%d job files restored", n)
 	return exit.With(exit.Failure, "the cluster can be started, but jobs that need a missing file will fail", err)
 }
