@@ -17,10 +17,24 @@ jobs:
   check:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        steps: # each line is a job, and together they are all of .ci/run
+          - programs demo test full
+          - format lines workflows tidy tools generated vet staticcheck forwarders binary inject alerts systemd
+          - python typescript ruby eslint conformance postgres
+          - proxies smoke application
+          - race release
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/run
+      - uses: actions/cache@v4
+        if: contains(matrix.steps, 'smoke')
+        with:
+          path: ~/.cache/fanfold # the binaries of earlier releases
+          key: releases-${{ runner.arch }}-${{ hashFiles('jepsen-lite/nemesis/upgrade.go') }}
+      - run: .ci/run ${{ matrix.steps }}

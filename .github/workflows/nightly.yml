@@ -18,7 +18,7 @@ jobs:
       fail-fast: false
       matrix:
         steps: # each line is a job
-          - full
+          - seeds
           - newest
           - user
           - model
@@ -26,7 +26,7 @@ jobs:
           - soak
           - matrix
           - bugbank
-          - cgo cores arm install
+          - cgo race cores arm install
           - tables mapreduce streaming
           - python conformance dotnet bullmq openapi peers
           - proxies dashboard shop

@@ -1,3 +1,5 @@
+//go:build full
+
 package checks_test
 
 import (
@@ -8,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 // buildTags is the flag that all Go commands of the README share.
@@ -16,22 +20,28 @@ const buildTags = "-tags pebblegozstd"
 // testCommand is the README's command for the tests.
 const testCommand = "go test " + buildTags + " -vet=off ./..."
 
-// A stand-in for go prints its arguments and its environment.
-func TestCI_RunsTheReadmesCommandsInTheCallersEnvironment(t *testing.T) {
+// withFakeGo runs bash where the command go is the given shell script.
+func withFakeGo(t *testing.T, script string, args ...string) (output string, err error) {
+	t.Helper()
 	if exec.Command("bash", "-c", "mapfile -d '' all < <(env -0)").Run() != nil {
 		t.Skip("needs bash 4.4")
 	}
 	bin := t.TempDir()
-	if err := os.WriteFile(filepath.Join(bin, "go"), []byte("#!/bin/sh\necho \"ran go $*\"; env\n"), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(bin, "go"), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("bash", "../../.ci/run", "demo", "test")
+	cmd := exec.Command("bash", args...)
 	cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GOFLAGS=-mine"}
 	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestCI_RunsTheReadmesCommandsInTheCallersEnvironment(t *testing.T) {
+	out, err := withFakeGo(t, `echo "ran go $*"; env`, "../../.ci/run", "demo", "test")
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	got := regexp.MustCompile(`(?m)^(ran |GO|CGO|CI=|FANFOLD).*`).FindAllString(string(out), -1)
+	got := regexp.MustCompile(`(?m)^(ran |GO|CGO|CI=|FANFOLD).*`).FindAllString(out, -1)
 	want := []string{"ran go run " + buildTags + " ./cmd/fanfold dev --nodes 3 --demo", "GOFLAGS=-mine", "ran " + testCommand, "GOFLAGS=-mine"}
 	if !slices.Equal(got, want) {
 		t.Errorf(" got %q\nwant %q", got, want)
@@ -60,7 +70,7 @@ func TestCI_GeneratorsHaveTheVersionsOfTheLibraries(t *testing.T) {
 	}
 }
 
-func TestCI_EachNightlyStepIsInOneJob(t *testing.T) {
+func TestCI_EachStepIsInOneJob(t *testing.T) {
 	names := func(path, pattern string) (all []string) {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, path), -1) {
 			all = append(all, strings.Fields(m[1])...)
@@ -68,8 +78,73 @@ func TestCI_EachNightlyStepIsInOneJob(t *testing.T) {
 		slices.Sort(all)
 		return all
 	}
-	steps, jobs := names("../.ci/nightly", `(?m)^step (\w+) `), names("../.github/workflows/nightly.yml", `(?m)^ +- ([a-z ]+)$`)
-	if len(steps) == 0 || !slices.Equal(steps, jobs) {
-		t.Errorf("the script has the steps %q, and the workflow runs %q", steps, jobs)
+	for script, workflow := range map[string]string{"run": "ci.yml", "nightly": "nightly.yml"} {
+		steps := names("../.ci/"+script, `(?m)^step (\w+) `)
+		jobs := names("../.github/workflows/"+workflow, `(?m)^ +- ([a-z ]+)$`)
+		if len(steps) == 0 || !slices.Equal(steps, jobs) {
+			t.Errorf(".ci/%s has the steps %q, and %s runs %q", script, steps, workflow, jobs)
+		}
+	}
+}
+
+func TestCI_ContinuesAfterAFailureAndListsIt(t *testing.T) {
+	fake := `case $1 in run) exit 1 ;; test) echo "ok  	some/package" ;; esac`
+	out, err := withFakeGo(t, fake, "../../.ci/run", "demo", "test")
+	_, summary, _ := strings.Cut(out, "\n== steps")
+	want := `(?s)demo +\d+s  FAILED\ntest +\d+s  passed\nfailed steps: demo\n.*ok  \tsome/package\n$`
+	if err == nil || !regexp.MustCompile(want).MatchString(summary) {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+func TestCI_APackageThatRunsNoTestFails(t *testing.T) {
+	for _, c := range []struct {
+		packages string
+		prints   string
+		fails    bool
+	}{
+		{packages: "./a", prints: "ok  \ta\t0.1s"},
+		{packages: "./a", prints: "ok  \ta\t0.1s [no tests to run]", fails: true},
+		{packages: "./a", prints: "?   \ta\t[no test files]", fails: true},
+		{packages: "./...", prints: "?   \ta\t[no test files]"},
+	} {
+		command := "set -euo pipefail; . ../../.ci/lib; go_test " + c.packages
+		if out, err := withFakeGo(t, "echo '"+c.prints+"'", "-c", command); (err != nil) != c.fails {
+			t.Errorf("%+v: %v: %s", c, err, out)
+		}
+	}
+}
+
+// go test is content if one alternative of -run matches, so a renamed test would drop out unnoticed.
+func TestCI_EachAlternativeOfRunMatchesATest(t *testing.T) {
+	var tests []string
+	for _, file := range files(t, "_test.go") {
+		for _, m := range testFunc.FindAllStringSubmatch(read(t, "../"+file), -1) {
+			tests = append(tests, m[1])
+		}
+	}
+	patterns := regexp.MustCompile(`\s-run '?([A-Z][\w|]*)`).FindAllStringSubmatch(
+		read(t, "../.ci/run")+read(t, "../.ci/nightly"), -1)
+	if len(patterns) == 0 {
+		t.Fatal("the scripts have no -run")
+	}
+	for _, m := range patterns {
+		for alternative := range strings.SplitSeq(m[1], "|") {
+			if !slices.ContainsFunc(tests, func(name string) bool { return strings.Contains(name, alternative) }) {
+				t.Errorf("-run %s: no test matches %s", m[1], alternative)
+			}
+		}
+	}
+}
+
+// If a package has internal tests, and external ones that import its dependents, Go compiles those
+// dependents again. In fsm that is most of the state machine.
+func TestTests_CompileTheStateMachineOnce(t *testing.T) {
+	listed := output(t, repository, buildflags.Env(), "go", "list", "-test", "-deps", "./fsm/...")
+	for line := range strings.Lines(listed) {
+		copied, tested, ok := strings.Cut(strings.TrimSpace(line), " [")
+		if ok && strings.TrimSuffix(copied, "_test")+".test]" != tested {
+			t.Errorf("%s is compiled again for [%s: move the external tests to fsm/internal/featuretest", copied, tested)
+		}
 	}
 }

@@ -2,7 +2,9 @@ package inside
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,50 +30,54 @@ func Older(ctx context.Context, commit string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp("", "fanfold-"+commit+"-")
-	if err != nil {
+	// Go's build cache is keyed by directory, so only a fixed one lets a later build reuse this one.
+	tree := filepath.Join(cache, "source-"+commit)
+	if err := checkOut(ctx, source, commit, tree); err != nil {
 		return "", err
+	}
+	built := fmt.Sprintf("%s.%d", path, os.Getpid()) // other processes may look for the binary
+	defer os.Remove(built)
+	args := []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built}
+	args = append(args, buildflags.For(buildflags.Tags(false))...)
+	if err := runIn(ctx, tree, "", "go", append(args, "./jepsen-lite")...); err != nil {
+		return "", err
+	}
+	return path, os.Rename(built, path)
+}
+
+// checkOut puts the files of a commit into tree, with the current dependency versions, which are
+// already compiled. The tree appears atomically and then stays, because other processes may be
+// building it.
+func checkOut(ctx context.Context, source, commit, tree string) error {
+	if err := os.MkdirAll(filepath.Dir(tree), 0o755); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(tree), ".new-")
+	if err != nil {
+		return err
 	}
 	defer os.RemoveAll(dir)
 	index := "GIT_INDEX_FILE=" + filepath.Join(dir, "index") // leave the checkout's index untouched
 	if err := runIn(ctx, source, index, "git", "read-tree", commit); err != nil {
-		return "", fmt.Errorf("commit %s is not in this clone; run `git fetch --unshallow`: %w", commit, err)
+		return fmt.Errorf("commit %s is not in this clone; run `git fetch --unshallow`: %w", commit, err)
 	}
-	tree := filepath.Join(dir, "source")
-	if err := runIn(ctx, source, index, "git", "checkout-index", "--all", "--prefix", tree+string(filepath.Separator)); err != nil {
-		return "", err
+	files := filepath.Join(dir, "source") + string(filepath.Separator)
+	if err := runIn(ctx, source, index, "git", "checkout-index", "--all", "--prefix", files); err != nil {
+		return err
 	}
-	for _, name := range []string{"go.mod", "go.sum"} { // the current dependencies are already compiled
+	for _, name := range []string{"go.mod", "go.sum"} {
 		content, err := os.ReadFile(filepath.Join(source, name))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(tree, name), content, 0o644)
+			err = os.WriteFile(filepath.Join(files, name), content, 0o644)
 		}
 		if err != nil {
-			return "", err
+			return err
 		}
 	}
-	built := filepath.Join(dir, "jepsen-lite")
-	args := append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built}, buildflags.For(buildflags.Tags(false))...)
-	if err := runIn(ctx, tree, "", "go", append(args, "./jepsen-lite")...); err != nil {
-		return "", err
-	}
-	return path, install(built, path)
-}
-
-// install copies a binary to path atomically, because other processes may look for it there.
-func install(built, path string) error {
-	program, err := os.ReadFile(built)
-	if err != nil {
+	if err := os.Rename(filepath.Clean(files), tree); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	whole := fmt.Sprintf("%s.%d", path, os.Getpid())
-	if err := os.WriteFile(whole, program, 0o755); err != nil {
-		return err
-	}
-	return os.Rename(whole, path)
+	return nil
 }
 
 // runIn runs a command in dir, with an optional extra environment variable.

@@ -16,7 +16,7 @@ const (
 	Version4 = 4 // commit 98b4efe
 	Version5 = 5 // commit 6d46925
 	Version6 = 6 // commit ea29e96
-	Version7 = 7 // commit 2f842d9
+	Version7 = 7 // commit 7236bd8
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
