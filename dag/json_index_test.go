@@ -84,7 +84,7 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 	docs := []string{long + `4]`, long + `}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}
 	large := len(docs)
 	random, picksOfLarge := 300, 2
-	if testrun.Full() {
+	if testrun.Nightly() {
 		random, picksOfLarge = 1000, 20
 	}
 	for range random {

@@ -19,7 +19,7 @@ import (
 // one accepted result for each of its tasks.
 func TestRandom_EveryJobEndsOnceWhateverHappensToStreamsAndTerms(t *testing.T) {
 	seeds := uint64(4)
-	if testrun.Full() {
+	if testrun.Nightly() {
 		seeds = 12
 	}
 	for seed := range seeds {

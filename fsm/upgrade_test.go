@@ -110,7 +110,7 @@ func inFlightJobs(t *testing.T) map[string]inFlight {
 // turn: mid-saga, mid-compensation, while it awaits its retry, with children running, and so on.
 func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
 	stride := 2 // the default run upgrades before every second entry
-	if testrun.Full() {
+	if testrun.Nightly() {
 		stride = 1
 	}
 	for name, job := range inFlightJobs(t) {

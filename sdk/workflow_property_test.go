@@ -242,7 +242,7 @@ func graphChoice(g *dag.Graph, r dag.Resolver) (taken string, err error) {
 // one document of each type.
 func TestSwitch_TakesTheBranchThatGoTakes(t *testing.T) {
 	types := 120
-	if testrun.Full() && !testing.Short() {
+	if testrun.Nightly() && !testing.Short() {
 		types = 600
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -74,8 +76,8 @@ func (d *deployment) run(address string, args ...string) (output string, ok bool
 }
 
 func TestDeploy_TheStatefulSetScalesUpDownAndUpAgain(t *testing.T) {
-	if !testrun.Full() {
-		t.Skip("takes ten seconds; set FANFOLD_TEST_FULL")
+	if !testrun.Nightly() {
+		t.Skip("takes ten seconds; set FANFOLD_TEST_NIGHTLY")
 	}
 	d, three := newDeployment(t), readStatefulSet(t)
 	five := three

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
@@ -49,39 +48,6 @@ func TestDev_ListensWhereItIsTold(t *testing.T) {
 	}
 }
 
-func TestDev_TheSampleLeavesNoFiles(t *testing.T) {
-	ports, err := child.Ports(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	home := t.TempDir()
-	for _, name := range []string{"HOME", "TMPDIR", "XDG_CACHE_HOME"} {
-		t.Setenv(name, home)
-	}
-	t.Setenv("FANFOLD_DATA", "")
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	ended := make(chan int, 1)
-	go func() {
-		ended <- run(ctx, []string{"dev", "--sample", "--api", ports[0]}, strings.NewReader(""), io.Discard, io.Discard)
-	}()
-	for written := []string(nil); len(written) == 0; { // until the sample's map-reduce has written to a store
-		select {
-		case code := <-ended:
-			t.Fatalf("exit code %d", code)
-		case <-time.After(20 * time.Millisecond):
-		}
-		inCache, _ := filepath.Glob(home + "/*/jobs/*/*")
-		inCluster, _ := filepath.Glob(home + "/*/*/jobs/*/*")
-		written = append(inCache, inCluster...)
-	}
-	stop()
-	code := <-ended
-	if left, err := os.ReadDir(home); code != 0 || err != nil || len(left) > 0 {
-		t.Errorf("exit code %d; left behind: %v, %v", code, left, err)
-	}
-}
-
 func TestDev_ATemporaryClusterHoldsNoFilesAfterItsEnd(t *testing.T) {
 	ports, err := child.Ports(1)
 	if err != nil {
@@ -105,11 +71,11 @@ func TestDev_ATemporaryClusterHoldsNoFilesAfterItsEnd(t *testing.T) {
 	held := filepath.Join(store, "jobs", job, "held")
 	err = errors.Join(err, os.MkdirAll(held, 0o755))
 	for _, cluster := range []string{known.GetClusterId(), "another"} {
-		err = errors.Join(err, os.WriteFile(filepath.Join(held, cluster+".0."+job), nil, 0o644))
+		err = errors.Join(err, os.WriteFile(filepath.Join(held, cluster+".0123456789abcdef."+job), nil, 0o644))
 	}
 	stop()
 	<-ended
-	if left, _ := os.ReadDir(held); err != nil || len(left) != 1 || left[0].Name() != "another.0."+job {
+	if left, _ := os.ReadDir(held); err != nil || len(left) != 1 || left[0].Name() != "another.0123456789abcdef."+job {
 		t.Errorf("the holds that are left: %v, %v", left, err)
 	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -45,8 +44,8 @@ type foreignRow struct {
 	gone, made []string
 
 	ownStore bool // the row sets FANFOLD_DATA in this process, so it cannot run in parallel
-	costly   bool // the row's linked layout runs only with FANFOLD_TEST_FULL
-	slow     bool // the row runs only with FANFOLD_TEST_FULL
+	costly   bool // the row's linked layout runs only in the full tier
+	slow     bool // the row runs only in the full tier
 }
 
 // A file is deleted or replaced only if the user named it as the output, or if its whole name has a
@@ -54,14 +53,17 @@ type foreignRow struct {
 //
 // Each row runs in two layouts. In the second, the user's files and the row's directories are
 // symbolic links. The test uses only commands and the public SDK.
-func TestForeignFiles_Survive(t *testing.T) {
+func TestForeignFiles_Survive(t *testing.T) { plantForeignFiles(t, false) }
+
+// plantForeignFiles runs either the slow rows or the others.
+func plantForeignFiles(t *testing.T, slow bool) {
 	if testing.Short() {
 		t.Skip("starts processes")
 	}
 	home := t.TempDir()
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		if strings.HasPrefix(name, "XDG_") || strings.HasPrefix(name, "FANFOLD_") && name != "FANFOLD_TEST_FULL" {
+		if strings.HasPrefix(name, "XDG_") || strings.HasPrefix(name, "FANFOLD_") {
 			t.Setenv(name, "")
 		}
 	}
@@ -70,10 +72,10 @@ func TestForeignFiles_Survive(t *testing.T) {
 	staging := startListeningNode(t)
 	for _, row := range foreignRows() {
 		for _, layout := range []string{"plain", "linked"} {
+			if slow != (row.slow || row.costly && layout == "linked") {
+				continue
+			}
 			t.Run(row.name+"/"+layout, func(t *testing.T) {
-				if (row.slow || row.costly && layout == "linked") && !testrun.Full() {
-					t.Skip("needs FANFOLD_TEST_FULL")
-				}
 				if !row.ownStore {
 					t.Parallel()
 				}

@@ -9,7 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -61,10 +63,28 @@ func TestMain(m *testing.M) {
 }
 
 // TestScripts runs the scripts in testdata against the real command. Each script that needs a node
-// starts one of its own.
+// starts one of its own. They cover the main uses; new ones belong in testdata/full.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	testscript.Run(t, scriptParams("testdata"))
+}
+
+// scriptTimeout is how long after its start a script stops waiting.
+const scriptTimeout = 3 * time.Minute
+
+// installPause gives a script's shell commands the program pause. It sleeps briefly, and fails after
+// scriptTimeout, so that `until CONDITION; do pause || exit; done` cannot wait forever.
+func installPause(env *testscript.Env) error {
+	bin := env.T().(testing.TB).TempDir() // not in the work directory, whose files the scripts list
+	program := fmt.Sprintf(`#!/bin/sh
+[ "$(date +%%s)" -lt %d ] || { echo "the script has waited too long" >&2; exit 1; }
+sleep 0.03
+`, time.Now().Add(scriptTimeout).Unix())
+	env.Setenv("PATH", env.Getenv("PATH")+string(os.PathListSeparator)+bin)
+	// A process that is forked while the file is open for writing would make it fail as busy.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(filepath.Join(bin, "pause"), []byte(program), 0o755)
 }
 
 // scriptParams returns the parameters for the scripts in dir.
@@ -84,11 +104,14 @@ func scriptParams(dir string) testscript.Params {
 			for name, value := range withoutAWS {
 				env.Setenv(name, value)
 			}
-			if !testrun.Full() {
+			if !testrun.Nightly() {
 				// The scripts start a thousand short processes. These settings halve the CPU time of each start.
 				// They do not apply to the nodes that the commands node, join and servers start.
 				env.Setenv("GOGC", "400")
 				env.Setenv("GOMAXPROCS", "1")
+			}
+			if err := installPause(env); err != nil {
+				return err
 			}
 			env.Values["node"] = &scriptedNode{}
 			env.Setenv("STEER", "red \x1b[31m")

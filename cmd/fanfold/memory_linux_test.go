@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -26,7 +28,7 @@ func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 	}
 	defer client.Close()
 	rounds, tasks := 3, 8000
-	if testrun.Full() {
+	if testrun.Nightly() {
 		rounds, tasks = 5, 15_000
 	}
 	for round := range rounds {

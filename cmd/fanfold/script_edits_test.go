@@ -107,7 +107,7 @@ var keptSome = regexp.MustCompile(`keeping (the results of )?[1-9]`)
 // random failures, interruptions and edits. Whenever it succeeds, it must print what a shell does.
 func scriptEdits(ts *testscript.TestScript, _ bool, args []string) {
 	rounds := 3
-	if testrun.Full() {
+	if testrun.Nightly() {
 		rounds = 8
 	}
 	if n := os.Getenv("FANFOLD_TEST_EDITS"); n != "" {

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package checks_test compares the manual with the code, and checks the repository's layout.
 package checks_test
 

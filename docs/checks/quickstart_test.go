@@ -1,3 +1,5 @@
+//go:build full
+
 package checks_test
 
 import (
@@ -21,7 +23,7 @@ import (
 // TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout.
 //
 // Go would compile Fanfold again as a dependency, because its cache is keyed by module version. So
-// unless FANFOLD_TEST_FULL is set, the test only resolves the program's imports. The tests of the
+// unless FANFOLD_TEST_NIGHTLY is set, the test only resolves the program's imports. The tests of the
 // example run it.
 func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 	if testing.Short() {
@@ -43,7 +45,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 	}
 	last := block(t, "quickstart.md", "$ go run")
 	command, want := strings.TrimPrefix(last[0], "$ "), strings.Join(last[1:], "\n")+"\n"
-	if !testrun.Full() {
+	if !testrun.Nightly() {
 		user.run("go list -deps .")
 	} else if got := user.run(command); got != want {
 		t.Errorf("%s printed %q, the page says %q", command, got, want)

@@ -1,6 +1,9 @@
+//go:build full
+
 package checks_test
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,10 +14,12 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
+var release = flag.Bool("release", false, "build a release, and install and run each piece")
+
 // TestRelease_EachPieceInstallsAndRuns builds a release for this machine, and installs and runs it.
 func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
-	if !testrun.Full() || runtime.GOOS != "linux" {
-		t.Skip("builds the program three times, for Linux: set FANFOLD_TEST_FULL")
+	if !*release && !testrun.Nightly() || runtime.GOOS != "linux" {
+		t.Skip("builds the program three times, for Linux: pass -release")
 	}
 	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {

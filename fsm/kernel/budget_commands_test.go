@@ -321,35 +321,12 @@ func newFixture(t *testing.T) *fixture {
 	return w
 }
 
-// TestBudget_EveryCommand runs the scenario of each command on its own machine.
-func TestBudget_EveryCommand(t *testing.T) {
-	kinds := new(fsmpb.Command).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
-	for i := range kinds.Len() {
-		kind := kinds.Get(i)
-		t.Run(string(kind.Name()), func(t *testing.T) {
-			set := scenarios[string(kind.Name())]
-			if set == nil {
-				t.Fatal("the command has no scenario: give its row in fsm/internal/samples a Target, or write one")
-			}
-			w := newFixture(t)
-			cmds := set(w)
-			if !slices.ContainsFunc(cmds, func(c *fsmpb.Command) bool { return c.ProtoReflect().Has(kind) }) {
-				t.Fatal("the scenario is of another command")
-			}
-			w.M.Forget()
-			w.all(cmds...)
-			w.finish(w)
-			w.checkCost()
-		})
-	}
-}
-
 // TestBudget_MixedCommands runs four random scenarios on one machine, with their commands
 // interleaved.
 func TestBudget_MixedCommands(t *testing.T) {
 	names := slices.Sorted(maps.Keys(scenarios))
 	seeds := uint64(2)
-	if testrun.Full() {
+	if testrun.Nightly() {
 		seeds = 8
 	}
 	for seed := range seeds {

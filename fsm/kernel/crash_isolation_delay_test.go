@@ -82,7 +82,7 @@ func TestSuspects_EvictionsDelayHealthyTasksByABoundedTime(t *testing.T) {
 // kill some. The others still finish in time.
 func TestSuspects_RandomEvictions(t *testing.T) {
 	seeds := []uint64{0, 57, 89} // in the last two, hosts open at different times
-	for seed := uint64(100); seed < 500 && testrun.Full(); seed++ {
+	for seed := uint64(100); seed < 500 && testrun.Nightly(); seed++ {
 		seeds = append(seeds, seed)
 	}
 	for _, seed := range seeds {

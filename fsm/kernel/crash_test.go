@@ -22,7 +22,7 @@ import (
 // disabled; see docs/decisions/state-store-writes.md.
 func TestCrash_StateIsAPrefixOfTheLog(t *testing.T) {
 	seeds := uint64(30)
-	if testrun.Full() {
+	if testrun.Nightly() {
 		seeds = 80
 	}
 	log := crashLog(t)

@@ -83,7 +83,7 @@ func TestReclaim_ReturnsTheSpaceOfPurgedJobs(t *testing.T) {
 	}{
 		{"all", 20_000, 10}, {"most", 20_000, 8}, {"all blobs", 400_000, 10}, {"most blobs", 400_000, 9},
 	} {
-		if c.tenths == 10 && !testrun.Full() { // a partial purge is the harder case
+		if c.tenths == 10 && !testrun.Nightly() { // a partial purge is the harder case
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // every entry, a replica that keeps restarting agrees, and all jobs end once the trouble is over.
 func TestFleet_RandomTrouble(t *testing.T) {
 	seeds := uint64(2)
-	if testrun.Full() {
+	if testrun.Nightly() {
 		seeds = 60
 	}
 	for seed := range seeds {

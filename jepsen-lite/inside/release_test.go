@@ -1,3 +1,5 @@
+//go:build full
+
 package inside_test
 
 import (
@@ -26,8 +28,8 @@ var marks = []string{
 func TestRelease_HasNoFaults(t *testing.T) {
 	for _, c := range []struct{ program, tags string }{{"cmd/fanfold", ""}, {"jepsen-lite", ""}, {"jepsen-lite", "chaos"}} {
 		t.Run(c.program+" "+c.tags, func(t *testing.T) {
-			if c.program != "cmd/fanfold" && !testrun.Full() {
-				t.Skip("set FANFOLD_TEST_FULL to build this binary")
+			if c.program != "cmd/fanfold" && !testrun.Nightly() {
+				t.Skip("set FANFOLD_TEST_NIGHTLY to build this binary")
 			}
 			t.Parallel()
 			binary := filepath.Join(t.TempDir(), "binary")

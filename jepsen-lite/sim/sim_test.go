@@ -1,3 +1,5 @@
+//go:build full
+
 package sim
 
 import (
@@ -70,7 +72,7 @@ func number(variable string, otherwise int) int {
 }
 
 // A power failure at a write loses nothing. `sim --writes` tests every write. This test crashes
-// each node once, or twice if FANFOLD_TEST_FULL is set.
+// each node once, or twice if FANFOLD_TEST_NIGHTLY is set.
 func TestWrites_NothingIsLost(t *testing.T) {
 	p, err := scenario(1)
 	if err != nil {
@@ -85,7 +87,7 @@ func TestWrites_NothingIsLost(t *testing.T) {
 			t.Errorf("node %d writes only %d times", node, writes)
 		}
 		for i := range 2 {
-			if i != node%2 && !testrun.Full() {
+			if i != node%2 && !testrun.Nightly() {
 				continue
 			}
 			p.Crash = &CrashAt{Node: node, Write: writes * (2 + 3*i) / 6, After: i == 0}

@@ -6,30 +6,41 @@ import (
 	"flag"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
 )
 
-// Full reports whether FANFOLD_TEST_FULL asks for larger inputs, more seeds and random seeds.
+// Nightly reports whether FANFOLD_TEST_NIGHTLY asks for larger inputs, more seeds and random seeds.
 //
 // Call it from a test. `go test` does not notice variables that are read earlier, and would answer
-// a full run with the cached result of a default run.
-func Full() bool { return os.Getenv("FANFOLD_TEST_FULL") != "" }
+// a nightly run with the cached result of a default run.
+func Nightly() bool { return os.Getenv("FANFOLD_TEST_NIGHTLY") != "" }
+
+// Tests allocate much and keep little, so the default would collect almost continuously. A test binary
+// that runs under another name stands in for a node or a worker, and keeps their settings.
+func init() {
+	program := strings.TrimSuffix(os.Args[0], ".exe")
+	if strings.HasSuffix(program, ".test") && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+}
 
 // rapidFlags guards the values of rapid's flags, which are its only means of configuration.
 var rapidFlags sync.Mutex
 
 // Rand returns a random number generator, and logs its seed. The seed is that of -rapid.seed if it
-// is given, random in a full run, and otherwise fixed.
+// is given, random in a nightly run, and otherwise fixed.
 func Rand(t testing.TB) *rand.Rand {
 	t.Helper()
 	rapidFlags.Lock()
 	defer rapidFlags.Unlock()
 	seed := flag.Lookup("rapid.seed").Value.(flag.Getter).Get().(uint64)
-	if seed == 0 && Full() {
+	if seed == 0 && Nightly() {
 		seed = rand.Uint64()
 	}
 	seed = max(seed, 1)
@@ -37,7 +48,7 @@ func Rand(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// Check is rapid.Check with a fixed seed. In a full run, 100 more checks from a random seed follow.
+// Check is rapid.Check with a fixed seed. In a nightly run, 100 more checks from a random seed follow.
 // If the user has chosen a seed or a number of checks, by rapid's flags or its environment
 // variables, Check is plain rapid.Check.
 func Check(t *testing.T, property func(*rapid.T)) {
@@ -55,7 +66,7 @@ func CheckN(t *testing.T, n int, property func(*rapid.T)) {
 		return
 	}
 	checkFixed(t, n, property)
-	if Full() {
+	if Nightly() {
 		rapid.Check(t, property)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package testrun
 
 import (
@@ -7,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestSeeds_AreRandomOnlyInAFullRun(t *testing.T) {
+func TestSeeds_AreRandomOnlyInANightlyRun(t *testing.T) {
 	if chosen("rapid.seed", "0") || chosen("rapid.checks", "100") {
 		t.Skip("rapid's flags override the defaults")
 	}
@@ -16,12 +18,12 @@ func TestSeeds_AreRandomOnlyInAFullRun(t *testing.T) {
 		return all
 	}
 	for full, want := range map[string]bool{"": true, "1": false} {
-		t.Setenv("FANFOLD_TEST_FULL", full)
+		t.Setenv("FANFOLD_TEST_NIGHTLY", full)
 		if same := slices.Equal(draws(), draws()); same != want {
-			t.Errorf("FANFOLD_TEST_FULL=%s: Check repeats its values: %t", full, same)
+			t.Errorf("FANFOLD_TEST_NIGHTLY=%s: Check repeats its values: %t", full, same)
 		}
 		if a, b := Rand(t).Uint64(), Rand(t).Uint64(); (a == b) != want {
-			t.Errorf("FANFOLD_TEST_FULL=%s: Rand starts with %d, and then with %d", full, a, b)
+			t.Errorf("FANFOLD_TEST_NIGHTLY=%s: Rand starts with %d, and then with %d", full, a, b)
 		}
 	}
 }

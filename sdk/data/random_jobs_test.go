@@ -176,7 +176,7 @@ func randomThings(t *testing.T, r *rand.Rand, n int) (rows []thingRow, _ data.So
 func TestRandomPipelines_EqualPlainGo(t *testing.T) {
 	store(t)
 	seeds := uint64(2)
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if os.Getenv("FANFOLD_TEST_NIGHTLY") != "" {
 		seeds = 20
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -52,7 +52,7 @@ func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
 		"filtered":   {"a": strings.ReplaceAll(lines(0, 1000, 1, 0), "\n", strings.Repeat("\n", 300))},
 		"mixed":      {"a.gz": packed.String(), "b": lines(100_000, 10_000, 7919, 100)},
 	}
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if os.Getenv("FANFOLD_TEST_NIGHTLY") != "" {
 		cases["seeked"] = map[string]string{"a": lines(0, 1_000_000, 1, 100), "b": lines(2_000_000, 10_000, 1, 5000)}
 		cases["long lines"] = map[string]string{"a": lines(0, 5000, 1, 30_000)}
 		cases["equal files"] = map[string]string{}

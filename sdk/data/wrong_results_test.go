@@ -106,8 +106,8 @@ func TestAgain_KeepsTheTablesOfEarlierRuns(t *testing.T) {
 }
 
 func TestReduce_RejectsARowThatCouldNotBeRead(t *testing.T) {
-	if os.Getenv("FANFOLD_TEST_FULL") == "" {
-		t.Skip("needs FANFOLD_TEST_FULL=1")
+	if os.Getenv("FANFOLD_TEST_NIGHTLY") == "" {
+		t.Skip("needs FANFOLD_TEST_NIGHTLY=1")
 	}
 	store(t)
 	job := data.MapReduce("huge", countWords, func(context.Context, string, iter.Seq[int]) ([]byte, error) { return make([]byte, 257<<20), nil })

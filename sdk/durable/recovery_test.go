@@ -128,8 +128,8 @@ func TestQuota_ACallDoesNotDeadlockWithItsParent(t *testing.T) {
 }
 
 func TestCompensate_HoldsBeforeAnEffectThatCouldNotBeUndone(t *testing.T) {
-	if !testrun.Full() {
-		t.Skip("needs FANFOLD_TEST_FULL=1")
+	if !testrun.Nightly() {
+		t.Skip("needs FANFOLD_TEST_NIGHTLY=1")
 	}
 	inWorld(t, func(w *world) {
 		undo := sdk.NewTask("undo", func(context.Context, string) (int, error) { return 0, nil })

@@ -324,7 +324,7 @@ func TestLateSignal_StartsAnotherJobOnlyIfItCarriesASubmission(t *testing.T) {
 }
 
 func TestHold_AFullJournalRunsNoFurtherStep(t *testing.T) {
-	if !testrun.Full() {
+	if !testrun.Nightly() {
 		t.Skip("records 25,000 entries")
 	}
 	inWorld(t, func(w *world) {

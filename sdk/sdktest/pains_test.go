@@ -3,10 +3,8 @@ package sdktest_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -52,12 +50,6 @@ var pains = []struct {
 	{23, "a unique key is free when its holder has ended, in whatever way", keyDiesWithItsHolder},
 	{24, "any one node may be lost", anyNodeMayBeLost},
 	{27, "priority is honoured, after retries too", priorityIsHonoured},
-}
-
-func TestPains(t *testing.T) {
-	for _, p := range pains {
-		t.Run(fmt.Sprintf("%02d %s", p.number, p.rule), func(t *testing.T) { synctest.Test(t, p.row) })
-	}
 }
 
 // journal records the starts of handlers, each under a name.

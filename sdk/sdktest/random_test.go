@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	seed = flag.Uint64("seed", 0, "seed of the random tests; 0: fixed, or new with -rounds or FANFOLD_TEST_FULL")
+	seed = flag.Uint64("seed", 0, "seed of the random tests; 0: fixed, or new with -rounds or FANFOLD_TEST_NIGHTLY")
 	long = flag.Int("rounds", 1, "clusters of TestCluster_RandomFaults")
 )
 
@@ -28,7 +28,7 @@ func firstSeed() uint64 {
 	switch {
 	case *seed != 0:
 		return *seed
-	case testrun.Full() || *long > 1:
+	case testrun.Nightly() || *long > 1:
 		return uint64(time.Now().UnixNano())
 	}
 	return 2 // its faults cause lost sessions and stale reports

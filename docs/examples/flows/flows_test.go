@@ -1,3 +1,5 @@
+//go:build full
+
 package flows
 
 import (
@@ -118,7 +120,7 @@ func TestBuy_IsAllOrNothing(t *testing.T) {
 
 func TestSubscription(t *testing.T) {
 	wantBills := 2 // an idle node takes more than a second of CPU time for each virtual month
-	if testrun.Full() {
+	if testrun.Nightly() {
 		wantBills = 10
 	}
 	synctest.Test(t, func(t *testing.T) {

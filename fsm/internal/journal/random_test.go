@@ -251,7 +251,7 @@ func (h *history) finish() {
 // The harness checks all invariants after every entry.
 func TestRandomHistories(t *testing.T) {
 	n := uint64(6)
-	if testrun.Full() {
+	if testrun.Nightly() {
 		n = 60
 	}
 	n = cmp.Or(*histories, n)

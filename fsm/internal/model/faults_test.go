@@ -16,7 +16,7 @@ import (
 var restoreFaults = flag.Bool("faults", false,
 	"build the state machine with each fault of testdata/faults, and expect TestHistories to fail")
 
-// TestFaults shows that the full run notices faults that the state machine once had. A fault is a
+// TestFaults shows that the nightly run notices faults that the state machine once had. A fault is a
 // txtar archive of pairs: a part named after a source file with a text that occurs there once, and
 // a part named "with" that replaces it. Without -faults it only checks that the texts are there.
 func TestFaults(t *testing.T) {
@@ -47,10 +47,10 @@ func TestFaults(t *testing.T) {
 			list := filepath.Join(dir, "overlay.json")
 			check(os.WriteFile(list, encode(map[string]any{"Replace": overlay}), 0o644))
 			cmd := exec.Command("go", "test", "-overlay", list, "-count=1", "-run", "^TestHistories$", ".")
-			cmd.Env = append(buildflags.Env(), "FANFOLD_TEST_FULL=1")
+			cmd.Env = append(buildflags.Env(), "FANFOLD_TEST_NIGHTLY=1")
 			out, _ := cmd.CombinedOutput()
 			if !strings.Contains(string(out), saveScript) {
-				t.Fatalf("the full run found no difference:\n%s", out)
+				t.Fatalf("the nightly run found no difference:\n%s", out)
 			}
 			t.Logf("%s", out)
 		})

@@ -23,7 +23,7 @@ var (
 
 // amount returns a number of histories for the default run or for a full one.
 func amount(quick, full uint64) uint64 {
-	if testrun.Full() {
+	if testrun.Nightly() {
 		return full
 	}
 	return quick

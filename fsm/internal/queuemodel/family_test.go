@@ -125,7 +125,7 @@ func runFamilies(t *testing.T, seed uint64, version uint32) error {
 
 func TestFamilies(t *testing.T) {
 	n := uint64(len(familyPolicies))
-	if *histories != 0 || testrun.Full() {
+	if *histories != 0 || testrun.Nightly() {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {

@@ -117,7 +117,7 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 
 func TestSchedules(t *testing.T) {
 	n := uint64(2 * len(overlaps))
-	if *histories != 0 || testrun.Full() {
+	if *histories != 0 || testrun.Nightly() {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {

@@ -56,8 +56,8 @@ func uploadClassicInputs(t *testing.T, s *store) (answers []string) {
 // two and the leader are killed in turn.
 func TestClassicJobs(t *testing.T) {
 	for _, program := range []string{"fanfold", "duckdb"} {
-		if _, err := exec.LookPath(program); err != nil || os.Getenv("FANFOLD_TEST_FULL") == "" {
-			t.Skip("this test needs FANFOLD_TEST_FULL=1 and " + program)
+		if _, err := exec.LookPath(program); err != nil || os.Getenv("FANFOLD_TEST_NIGHTLY") == "" {
+			t.Skip("this test needs FANFOLD_TEST_NIGHTLY=1 and " + program)
 		}
 	}
 	answers := uploadClassicInputs(t, startSeaweed(t))

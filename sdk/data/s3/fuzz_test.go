@@ -18,7 +18,7 @@ import (
 // and fails if the status is an error.
 func FuzzList(f *testing.F) {
 	mutations := 250
-	if testrun.Full() {
+	if testrun.Nightly() {
 		mutations = 1000
 	}
 	fuzz.Batch{Mutations: mutations, Seeds: fuzz.Texts(

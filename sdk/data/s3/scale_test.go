@@ -36,8 +36,8 @@ var allToAll = data.Group("all-to-all", func(_ context.Context, line string, emi
 
 // The store is a directory, because a local server needs too long for a million requests.
 func TestTerabyteShape(t *testing.T) {
-	if _, err := os.Stat("/proc/self/status"); err != nil || os.Getenv("FANFOLD_TEST_FULL") == "" {
-		t.Skip("this test needs Linux and FANFOLD_TEST_FULL=1")
+	if _, err := os.Stat("/proc/self/status"); err != nil || os.Getenv("FANFOLD_TEST_NIGHTLY") == "" {
+		t.Skip("this test needs Linux and FANFOLD_TEST_NIGHTLY=1")
 	}
 	client, newWorker := startNode(t, t.TempDir())
 	worker := newWorker()
@@ -70,8 +70,8 @@ func TestTerabyteShape(t *testing.T) {
 }
 
 func TestReduce_ReusesConnections(t *testing.T) {
-	if os.Getenv("FANFOLD_TEST_FULL") == "" {
-		t.Skip("this test needs FANFOLD_TEST_FULL=1")
+	if os.Getenv("FANFOLD_TEST_NIGHTLY") == "" {
+		t.Skip("this test needs FANFOLD_TEST_NIGHTLY=1")
 	}
 	var mu sync.Mutex
 	connections := map[string]bool{}

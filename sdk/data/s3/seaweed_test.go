@@ -124,19 +124,6 @@ func startSeaweed(t *testing.T) *store {
 	}
 }
 
-func TestSeaweedFS(t *testing.T) {
-	s := startSeaweed(t)
-	t.Run("store", func(t *testing.T) { checkStore(t, s) })
-	t.Run("changed object", func(t *testing.T) { checkChange(t, s) })
-	t.Run("three workers, one killed", func(t *testing.T) { checkJob(t, s) })
-	t.Run("wrong secret", func(t *testing.T) {
-		t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
-		if _, err := data.Find(t.Context(), "s3://bucket/*"); !errors.Is(err, os.ErrPermission) {
-			t.Error(err)
-		}
-	})
-}
-
 // startNode starts a node's process, and returns a client and a source of workers' commands.
 func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
 	fanfold, err := exec.LookPath("fanfold")

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package explain_test checks explanations against the truth. It blocks a job in a known way, hides
 // that job behind a random stack of waits, and expects one call of Explain to find it.
 package explain_test
@@ -23,7 +25,7 @@ import (
 
 var (
 	firstSeed = flag.Int("seed", 0, "the first seed")
-	rounds    = flag.Int("rounds", 0, "number of seeds (default: two for each cause, or ten with FANFOLD_TEST_FULL)")
+	rounds    = flag.Int("rounds", 0, "number of seeds (default: two for each cause, or ten with FANFOLD_TEST_NIGHTLY)")
 )
 
 type (
@@ -96,7 +98,7 @@ func TestExplain_ReachesTheCause(t *testing.T) {
 	n := *rounds
 	if n == 0 {
 		n = 2 * len(causes)
-		if testrun.Full() {
+		if testrun.Nightly() {
 			n *= 5
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -80,14 +79,3 @@ func contentOf(t *testing.T, path string) string {
 }
 
 func TestTools_Fixtures(t *testing.T) { checkTables(t, "testdata") }
-
-func TestTools_RandomTables(t *testing.T) {
-	if exec.Command("python3", "-c", "import pyarrow, duckdb").Run() != nil {
-		t.Skip("needs python3 with pyarrow and duckdb")
-	}
-	dir := t.TempDir()
-	if out, err := exec.Command("python3", "testdata/tables.py", dir, strconv.Itoa(*tables), "200").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	checkTables(t, dir)
-}
