@@ -188,6 +188,8 @@ func (a *accessTable) askLeader(leader string, strangers []caller) {
 		switch {
 		case c.by.name == "no certificate" && c.to.public, c.by.name == "removed node" && c.to.public:
 			// some public paths need a certificate
+		case c.by.name == "removed node" && c.to == briefStatus:
+			want = allowed // it gets only the members' IDs, from which it learns that it was removed
 		case c.to.public, c.by.name == "root", c.by.name == "node":
 			want = allowed
 		case stranger, v == unavailable:
