@@ -18,8 +18,8 @@ import (
 type ForeignError struct{ Path string }
 
 func (e *ForeignError) Error() string {
-	return fmt.Sprintf("cluster: %s is not known to be a node's file, and the node needs that name: "+
-		"move it away, or give the node its own data directory", e.Path)
+	return fmt.Sprintf("cluster: %s is not known to be this node's file, and the node needs that name: "+
+		"give the node its own data directory, or move the file away if no other node or program uses it", e.Path)
 }
 
 // headBytes is how much of a file CheckFile reads. It covers a whole CURRENT.
