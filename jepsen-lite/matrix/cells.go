@@ -234,16 +234,32 @@ func large(nemeses []string, seed uint64) []Cell {
 }
 
 // upgraded pairs each workload that older releases support with one upgrade nemesis: the one that
-// it names, or else the next in turn.
+// it names, or else the next in turn. Those workloads are also upgraded from the newest release, which
+// most users have, and the basic ones from every release.
 func upgraded(upgrades []string) (cells []Cell) {
+	releases := nemesis.Releases()
+	add := func(workload, upgrade string) {
+		c := cell(workload, upgrade)
+		if !slices.ContainsFunc(cells, func(other Cell) bool { return other.String() == c.String() }) {
+			cells = append(cells, c)
+		}
+	}
+	for _, upgrade := range upgrades {
+		for _, workload := range []string{"lease", "dag", "map-reduce"} {
+			add(workload, upgrade)
+		}
+	}
 	turn := 0
 	for _, w := range workload.All() {
 		if w.From != "" {
-			cells = append(cells, cell(w.Name, "upgrade-"+w.From))
+			add(w.Name, "upgrade-"+w.From)
 		} else if !w.Recent {
-			cells = append(cells, cell(w.Name, upgrades[turn%len(upgrades)]))
+			add(w.Name, upgrades[turn%len(upgrades)])
 			turn++
+		} else {
+			continue
 		}
+		add(w.Name, "upgrade-"+releases[len(releases)-1])
 	}
 	return cells
 }

@@ -64,7 +64,7 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 		return fmt.Errorf("commit %s does not support TLS: omit --secure and the nemeses that need it", from[0])
 	case t.breakable:
 		return fmt.Errorf("commit %s does not support faults inside a node: omit those nemeses", from[0])
-	case t.work.Recent && t.work.From != from[0]:
+	case t.work.Recent && !hasFeaturesOf(from[0], t.work.From):
 		return fmt.Errorf("commit %s lacks features that workload %s needs: choose another workload", from[0], t.work.Name)
 	}
 	t.Note("building the binary of commit %s", from[0])
@@ -74,4 +74,11 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 	}
 	t.older = []string{binary}
 	return nil
+}
+
+// hasFeaturesOf reports whether a release is the same as another, or later. It is false if first is "".
+func hasFeaturesOf(release, first string) bool {
+	releases := nemesis.Releases()
+	at := slices.Index(releases, first)
+	return at >= 0 && slices.Contains(releases[at:], release)
 }

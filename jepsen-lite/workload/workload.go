@@ -31,7 +31,7 @@ type Workload struct {
 	Moves bool
 	// Recent is set if it needs features that older releases lack.
 	Recent bool
-	// From names a release, by its commit, that has those features and so can be upgraded under it.
+	// From names the first release, by its commit, that has those features and so can be upgraded under it.
 	From string
 	// OwnOnly is set if the workers of older releases lack its tasks.
 	OwnOnly bool
