@@ -21,7 +21,7 @@ jobs:
       fail-fast: false
       matrix:
         steps: # each line is a job, and together they are all of .ci/run
-          - programs demo test full
+          - programs demo test full stray parallel
           - format lines workflows tidy tools generated vet staticcheck forwarders binary inject alerts systemd
           - python typescript ruby eslint conformance postgres
           - proxies smoke application
@@ -32,6 +32,8 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          job: ci ${{ matrix.steps }}
       - uses: actions/cache@v4
         if: contains(matrix.steps, 'smoke')
         with:

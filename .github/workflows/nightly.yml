@@ -38,4 +38,6 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          job: nightly
       - run: .ci/nightly ${{ matrix.steps }}

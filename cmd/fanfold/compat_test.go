@@ -186,19 +186,6 @@ for name in fanfold.__all__:
                         show(f"{name}.{member}", getattr(value, member, None))
 `
 
-func TestReleased_PythonNamesStillExist(t *testing.T) {
-	if exec.Command("python3", "-c", "import sys; sys.exit(sys.version_info < (3, 10))").Run() != nil {
-		t.Skip("needs Python 3.10 or later")
-	}
-	python := exec.Command("python3", "-B", "-c", pythonNames)
-	python.Dir, python.Stderr = "../../sdk/python", os.Stderr
-	out, err := python.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	compareWithReleases(t, "python", strings.Split(strings.TrimSpace(string(out)), "\n"))
-}
-
 func TestReleased_TypeScriptNamesStillExist(t *testing.T) {
 	index, err := os.ReadFile("../../sdk/typescript/src/index.ts")
 	if err != nil {

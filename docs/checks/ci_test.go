@@ -91,7 +91,7 @@ func TestCI_ContinuesAfterAFailureAndListsIt(t *testing.T) {
 	fake := `case $1 in run) exit 1 ;; test) echo "ok  	some/package" ;; esac`
 	out, err := withFakeGo(t, fake, "../../.ci/run", "demo", "test")
 	_, summary, _ := strings.Cut(out, "\n== steps")
-	want := `(?s)demo +\d+s  FAILED\ntest +\d+s  passed\nfailed steps: demo\n.*ok  \tsome/package\n$`
+	want := `(?s)demo +\d+s  FAILED\ntest +\d+s  passed\n.*ok  \tsome/package\n\nfailed steps: demo\n$`
 	if err == nil || !regexp.MustCompile(want).MatchString(summary) {
 		t.Errorf("%v:\n%s", err, out)
 	}

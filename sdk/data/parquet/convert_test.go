@@ -138,7 +138,10 @@ type sample struct {
 	ByName map[string][]struct{ N int }
 }
 
-func TestWrite_IsReadBackByUsPyarrowAndDuckDB(t *testing.T) {
+func TestWrite_IsReadBack(t *testing.T) { writeAndReadBack(t) }
+
+// writeAndReadBack checks some files of random rows, and returns their directory.
+func writeAndReadBack(t *testing.T) string {
 	dir, rows, random := t.TempDir(), make([]sample, 3000), rand.New(rand.NewSource(1))
 	for i := range rows {
 		v, _ := quick.Value(reflect.TypeFor[generated](), random)
@@ -155,9 +158,7 @@ func TestWrite_IsReadBackByUsPyarrowAndDuckDB(t *testing.T) {
 		}
 		must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(n, ".parquet")), content, 0o644))
 	}
-	for _, program := range []string{"pyarrow", "duckdb"} {
-		t.Run(program, func(t *testing.T) { compareWith(t, program, dir) })
-	}
+	return dir
 }
 
 func TestWrite_RejectsWhatParquetCannotHold(t *testing.T) {

@@ -21,3 +21,10 @@ func TestRead_ParquetTestingCorpus(t *testing.T) {
 	}
 	compareWith(t, "pyarrow", dir)
 }
+
+func TestWrite_IsReadBackByPyarrowAndDuckDB(t *testing.T) {
+	dir := writeAndReadBack(t)
+	for _, program := range []string{"pyarrow", "duckdb"} {
+		t.Run(program, func(t *testing.T) { compareWith(t, program, dir) })
+	}
+}

@@ -142,7 +142,8 @@ func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
 		must(t, err)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), workerVariable+"="+address, data.AddressVariable+"="+store,
-			"HOME="+dir, "TMPDIR="+dir, "XDG_CACHE_HOME="+dir)
+			"HOME="+dir, "TMPDIR="+dir, "XDG_CACHE_HOME="+dir,
+			"GOGC=100") // a real worker's, because its memory is measured
 		return cmd
 	}
 }

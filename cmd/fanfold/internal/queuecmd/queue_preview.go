@@ -16,7 +16,7 @@ import (
 const previewPageSize = 250
 
 // previewPurge prints the dry run of `queue purge`. It applies the rules of fsm/queues to the
-// listed jobs, and testdata/dry_run_bulk.txt compares the result with a real purge.
+// listed jobs, and testdata/full/dry_run_bulk.txt compares the result with a real purge.
 func previewPurge(ctx context.Context, a *cli.App, client *apiclient.Client, name *apiv1.QueueName) error {
 	// An unknown queue is an error, as it is for the purge.
 	if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name}); err != nil {
