@@ -365,6 +365,16 @@ func TestAuthenticate_TheOwnerSecretCountsOnlyOnItsNode(t *testing.T) {
 	}
 }
 
+type observedContext struct {
+	context.Context
+	onValue func(key any)
+}
+
+func (c observedContext) Value(key any) any {
+	c.onValue(key)
+	return c.Context.Value(key)
+}
+
 func TestPeople_ALivePageEndsWhenItsUserIsNoLongerSignedIn(t *testing.T) {
 	w := newServerWorld(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -377,17 +387,23 @@ func TestPeople_ALivePageEndsWhenItsUserIsNoLongerSignedIn(t *testing.T) {
 				open.Store(false)
 			})
 		}
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/ui/jobs?live", nil)
+		// Removing the rules has the effect of an expired session. The check of the user does that
+		// itself, when it looks for a certificate, because nothing else is ordered with the next check.
+		expiry := time.Now().Add(time.Second)
+		ctx := observedContext{Context: t.Context(), onValue: func(key any) {
+			if key == (callerKey{}) && time.Now().After(expiry) {
+				users.Rules = nil
+			}
+		}}
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/ui/jobs?live", nil)
 		r.RemoteAddr = "10.0.0.5:1"
 		r.Header.Set("X-User", "ann")
 		handler := New(w.leader, Config{PagesPath: "/ui/", Pages: page, People: users})
 		go handler.ServeHTTP(httptest.NewRecorder(), r)
 		time.Sleep(7 * time.Second)
-		synctest.Wait()
 		if !open.Load() {
 			t.Fatal("the page of a user who has signed in has ended")
 		}
-		users.Rules = nil // has the effect of an expired session
 		time.Sleep(7 * time.Second)
 		if open.Load() {
 			t.Error("the page is still updated")
