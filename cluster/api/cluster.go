@@ -17,7 +17,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped, status: true})
+var _ = declare("ClusterStatus", policy{
+	roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped, status: true,
+})
 
 // verifyLeaderHeader makes ClusterStatus fail unless a quorum confirms that the node leads. Nodes
 // before release 0.5 ignore it.

@@ -9,8 +9,8 @@
 //     revocation.
 //   - It knows of none. It admits everyone as unchecked, and forwards such calls with the caller's own
 //     token, which a receiver that holds tokens checks like a client's.
-//   - It has heard from another node that tokens exist. It serves only public paths, its brief status
-//     and nodes with a certificate.
+//   - It has had tokens, or heard of them from another node, and no leader has said that they are
+//     gone. It serves only public paths, its brief status and nodes with a certificate.
 //
 // An Authenticator turns the token, sign-in session or forwarding header of a request into an
 // Actor. Actor.Check then decides whether a call's Rule and Target are within the actor's role and

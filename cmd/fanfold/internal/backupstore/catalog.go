@@ -162,7 +162,8 @@ func (v *Vault) Choose(ctx context.Context, s Selection) (string, error) {
 	for _, b := range slices.Backward(candidates) {
 		if b.Cluster == chosen.Cluster && chosen.Index > 0 && b.Index > chosen.Index {
 			v.Note("warning: using %s, but %s is dated earlier and has more log entries: the nodes' disks were "+
-				"rolled back, or a clock was wrong; in that case, name the other file", v.Path(chosen.Name), v.Path(b.Name))
+				"rolled back, or a clock was wrong; in that case, name the other file",
+				v.Path(chosen.Name), v.Path(b.Name))
 			break
 		}
 	}

@@ -284,8 +284,8 @@ func (f *Follower) confirmRollback(ctx context.Context) error {
 		return err
 	}
 	return exit.With(exit.Conflict, "restore from it if that was a mistake, and otherwise use a new backup directory",
-		fmt.Errorf("%s has the log of cluster %s up to entry %d, but the nodes are at entry %d: their disks were rolled back",
-			f.Vault.Path(""), f.cluster, f.at, now.Index))
+		fmt.Errorf("%s has the log of cluster %s up to entry %d, but the nodes are at entry %d: "+
+			"their disks were rolled back", f.Vault.Path(""), f.cluster, f.at, now.Index))
 }
 
 // takeBackup takes a full backup and then deletes old ones.

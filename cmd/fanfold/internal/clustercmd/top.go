@@ -108,7 +108,8 @@ func usedSlots(w *apiv1.Worker) (n uint32) {
 func topTable(rows *output.Rows, v *topView) {
 	rows.Add(fmt.Sprintf("%d of %d nodes, leader %s", v.Reached, v.Nodes, output.Dash(v.Leader)))
 	if r := v.Rates; r != nil { // a token that is scoped to namespaces cannot read the cluster's counters
-		rows.Add(fmt.Sprintf("per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
+		rows.Add(fmt.Sprintf(
+			"per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
 			r.Submitted, r.Ended, r.Tasks, r.Failures))
 	}
 	rows.Add()
