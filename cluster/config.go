@@ -196,6 +196,8 @@ type Config struct {
 	zones      func() zones.Database // zones.Newest, except in tests
 
 	stateCheckBytes uint64 // the constant of that name, except in tests
+
+	listenRaft func(network, address string) (net.Listener, error) // net.Listen, except in tests
 }
 
 var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
@@ -232,6 +234,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.DialRaft == nil {
 		c.DialRaft = transport.DialTCP
+	}
+	if c.listenRaft == nil {
+		c.listenRaft = net.Listen
 	}
 	if c.zones == nil {
 		c.zones = zones.Newest

@@ -44,7 +44,7 @@ func (n *Node) openListeners() (err error) {
 	if c.RaftTransport != nil {
 		return nil
 	}
-	if n.raftListener, err = net.Listen("tcp", c.RaftAddress); err != nil {
+	if n.raftListener, err = c.listenRaft("tcp", c.RaftAddress); err != nil {
 		return fmt.Errorf("cluster: Raft cannot listen: %w; choose another address", err)
 	}
 	first := n.raftListener
@@ -122,7 +122,7 @@ func (n *Node) openTransport() (raft.Transport, error) {
 	n.raftListener = nil
 	if listener == nil {
 		var err error
-		if listener, err = net.Listen("tcp", n.cfg.RaftAddress); err != nil {
+		if listener, err = n.cfg.listenRaft("tcp", n.cfg.RaftAddress); err != nil {
 			return nil, fmt.Errorf("cluster: Raft cannot listen: %w", err)
 		}
 	}
