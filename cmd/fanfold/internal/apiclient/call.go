@@ -63,10 +63,14 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 	timeouts := 0
 	return c.retry(ctx, func(address string) (progress bool, err error) {
 		limit := extra + tryTimeouts[timeouts]
+		began := time.Now()
 		// Not a deadline, which the node would also enforce and respond to first.
 		try, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer time.AfterFunc(limit, func() { cancel(errNoResponse) }).Stop()
+		if extra == slowCallTimeout {
+			go c.cancelIfSilent(try, address, cancel)
+		}
 		err = do(try, c.At(address))
 		if err == nil || !errors.Is(context.Cause(try), errNoResponse) {
 			return false, err
@@ -74,11 +78,28 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 		c.Close() // other connections through a proxy may lead to the same node
 		timeouts = min(timeouts+1, len(tryTimeouts)-1)
 		if limit == extra+tryTimeouts[len(tryTimeouts)-1] {
+			waited := min(limit, time.Since(began).Round(time.Second))
 			return false, c.explain(ctx,
-				connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w within %v", errNoResponse, limit)))
+				connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w within %v", errNoResponse, waited)))
 		}
 		return true, connect.NewError(connect.CodeUnavailable, errNoResponse)
 	})
+}
+
+// During a slow call, its node is probed every silenceCheck, and must respond within silenceTimeout.
+const (
+	silenceCheck   = 2 * time.Second
+	silenceTimeout = 10 * time.Second
+)
+
+// cancelIfSilent ends a slow call whose node has frozen or lost power, which HTTP/1.1 would not notice.
+// Any response to a probe will do, even an error.
+func (c *Client) cancelIfSilent(call context.Context, address string, cancel context.CancelCauseFunc) {
+	for Sleep(call, silenceCheck) == nil {
+		timeout := time.AfterFunc(silenceTimeout, func() { cancel(errNoResponse) })
+		_, _ = c.At(address).ClusterStatus(call, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+		timeout.Stop()
+	}
 }
 
 // retry calls the given function with one address after another until it succeeds, fails
