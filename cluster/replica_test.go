@@ -220,7 +220,7 @@ func TestSnapshot_IsStreamedWithoutAFile(t *testing.T) {
 }
 
 func TestSnapshot_TheSenderReleasesItsState(t *testing.T) {
-	for _, want := range []string{"this node is stopping", "stopped reading"} {
+	for _, want := range []string{"this node is stopping", "closed pipe"} {
 		synctest.Test(t, func(t *testing.T) {
 			down := make(chan struct{})
 			leader, sending := sender(t, vfs.NewMem(), down)
@@ -233,7 +233,7 @@ func TestSnapshot_TheSenderReleasesItsState(t *testing.T) {
 				close(down)
 			}
 			if _, err = source.(*replica.Outgoing).Start(); err == nil {
-				time.Sleep(2 * time.Minute)
+				source.Close() // as Raft does when the transport has given up on the receiver
 				_, err = io.Copy(io.Discard, source)
 			}
 			if err == nil || !strings.Contains(err.Error(), want) {

@@ -4,21 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// maxStall is how long a receiver may take no bytes. The sender cannot reclaim disk space while it
-// pins the state for a follower that hangs.
-const maxStall = time.Minute
-
-var (
-	errStopping = errors.New("cluster: this node is stopping")
-	errStalled  = errors.New("cluster: the receiver has stopped reading the snapshot")
-)
+var errStopping = errors.New("cluster: this node is stopping")
 
 // Outgoing is a snapshot for a follower. Raft opens one every few seconds for a follower that is
 // down, so the state is read only once the transport has reached the follower and calls Start.
@@ -84,10 +76,7 @@ func (o *Outgoing) stream(write func(io.Writer) error, to *io.PipeWriter) error 
 		return err
 	}
 	o.size <- size
-	return write(writerFunc(func(p []byte) (int, error) {
-		defer time.AfterFunc(maxStall, func() { to.CloseWithError(errStalled) }).Stop()
-		return to.Write(p)
-	}))
+	return write(to)
 }
 
 type writerFunc func([]byte) (int, error)

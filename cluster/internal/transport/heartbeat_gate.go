@@ -21,6 +21,8 @@ import (
 // term still meanwhile. All other heartbeats go through the main loop, like any other call.
 type HeartbeatGate struct {
 	Follows func(term uint64) bool // whether Raft is a follower in this term
+	// Inspect, if not nil, may change a call before the main loop gets it.
+	Inspect func(raft.RPC)
 
 	mu   sync.RWMutex  // held for reading during a heartbeat, for writing to change term
 	term atomic.Uint64 // the last one given to the stable store, which is ahead of Raft's memory
@@ -80,6 +82,9 @@ func (g *HeartbeatGate) Guard(transport raft.Transport) raft.Transport {
 		for {
 			select {
 			case rpc := <-network.Consumer():
+				if g.Inspect != nil {
+					g.Inspect(rpc)
+				}
 				t.enqueue(rpc)
 			case <-t.closed:
 				return

@@ -1,13 +1,14 @@
 package transport
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -26,10 +27,11 @@ func preamble(clusterID string) []byte {
 // inboundConn authenticates the peer and reads the preamble on the first Read.
 type inboundConn struct {
 	net.Conn
-	clusterID    func() string
-	verified     bool
-	release      func() // frees its place among the pending handshakes
-	onPeerClosed func()
+	clusterID     func() string
+	admitsCluster func(ctx context.Context, id string) bool
+	verified      bool
+	release       func() // frees its place among the pending handshakes
+	onPeerClosed  func()
 
 	raw      *peerConn // nil without TLS, like the next two
 	secured  *tls.Conn
@@ -60,31 +62,22 @@ func (c *inboundConn) readPreamble() error {
 	if err := c.Conn.SetReadDeadline(time.Now().Add(HandshakeTimeout)); err != nil {
 		return err
 	}
-	if c.secured != nil {
-		if err := c.identify(); errors.Is(err, io.EOF) {
-			return io.EOF // only a check that the port is open
-		} else if err != nil {
-			return fmt.Errorf("cluster: Raft connection from %s rejected: %w", c.RemoteAddr(), err)
-		}
-	}
-	got := make([]byte, len(preambleMagic)+ClusterIDLen)
-	if _, err := io.ReadFull(c.Conn, got); err != nil {
-		return err
-	}
-	magic, theirs := got[:len(preambleMagic)], string(bytes.TrimRight(got[len(preambleMagic):], " "))
-	if string(magic) != preambleMagic {
-		return fmt.Errorf("cluster: %s does not use Fanfold's Raft protocol", c.RemoteAddr())
-	}
-	if ours := c.clusterID(); ours != "" && theirs != "" && ours != theirs {
-		return fmt.Errorf("cluster: %s belongs to cluster %s, this node to %s", c.RemoteAddr(), theirs, ours)
+	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
+	defer cancel()
+	if err := c.admit(ctx); errors.Is(err, io.EOF) {
+		return io.EOF // only a check that the port is open
+	} else if err != nil {
+		return fmt.Errorf("cluster: Raft connection from %s rejected: %w", c.RemoteAddr(), err)
 	}
 	return c.Conn.SetReadDeadline(time.Time{})
 }
 
-// identify completes the TLS handshake, and checks that the peer's certificate is a member's.
-func (c *inboundConn) identify() error {
-	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
-	defer cancel()
+// admit checks the peer's certificate, its cluster and its membership. In this order, the node learns
+// of calls from another cluster, but only from one that has its CA.
+func (c *inboundConn) admit(ctx context.Context) error {
+	if c.secured == nil {
+		return c.checkCluster(ctx)
+	}
 	if err := c.secured.HandshakeContext(ctx); err != nil {
 		return err
 	}
@@ -92,10 +85,30 @@ func (c *inboundConn) identify() error {
 	if err := c.raw.owner.folder.Current().VerifyNode(chain, ""); err != nil {
 		return err
 	}
+	if err := c.checkCluster(ctx); err != nil {
+		return err
+	}
 	if err := c.isMember(ctx, certs.Of(chain[0]).Name); err != nil {
 		return err
 	}
 	c.raw.isRaft = true
 	c.raw.owner.track(c.raw, chain)
+	return nil
+}
+
+// checkCluster reads the preamble.
+func (c *inboundConn) checkCluster(ctx context.Context) error {
+	got := make([]byte, len(preambleMagic)+ClusterIDLen)
+	if _, err := io.ReadFull(c.Conn, got); err != nil {
+		return err
+	}
+	padded, hasMagic := strings.CutPrefix(string(got), preambleMagic)
+	theirs := strings.TrimRight(padded, " ")
+	if _, err := hex.DecodeString(theirs); err != nil || !hasMagic { // the ID may be shown to operators
+		return errors.New("it does not use Fanfold's Raft protocol")
+	}
+	if theirs != "" && theirs != c.clusterID() && !c.admitsCluster(ctx, theirs) {
+		return fmt.Errorf("it belongs to cluster %s, and this node does not", theirs)
+	}
 	return nil
 }

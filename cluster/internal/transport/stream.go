@@ -13,7 +13,13 @@ import (
 
 // NewStreamLayer serves one Raft instance on an open listener.
 func NewStreamLayer(listener net.Listener, dial DialFunc, self raft.ServerAddress, clusterID func() string) *StreamLayer {
-	return &StreamLayer{Listener: listener, dial: dial, self: self, clusterID: clusterID, OnPeerClosed: func() {}, open: map[net.Conn]bool{}}
+	return &StreamLayer{
+		Listener: listener, dial: dial, self: self, clusterID: clusterID,
+		AdmitsCluster: func(context.Context, string) bool { return clusterID() == "" },
+		OnPeerClosed:  func() {},
+		closed:        make(chan struct{}),
+		open:          map[*watchedConn]bool{},
+	}
 }
 
 // DialFunc connects to a host and port.
@@ -32,12 +38,15 @@ type StreamLayer struct {
 	IDAt     func(raft.ServerAddress) string            // the node expected at an address, or ""
 	IsMember func(ctx context.Context, id string) error // returns nil for a member
 
+	// AdmitsCluster is asked about a peer that names a cluster which this node does not know as its own.
+	AdmitsCluster func(ctx context.Context, id string) bool
+
 	handshakes   handshakes
 	OnPeerClosed func() // called when a peer closes a connection that it opened
 
 	mu     sync.Mutex // guards what follows
-	closed bool
-	open   map[net.Conn]bool
+	closed chan struct{}
+	open   map[*watchedConn]bool
 }
 
 // Addr returns this node's address as Raft knows it.
@@ -48,15 +57,16 @@ type nodeAddr string
 func (nodeAddr) Network() string  { return "tcp" }
 func (a nodeAddr) String() string { return string(a) }
 
-// Dial connects to the Raft half of address.
-func (l *StreamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// Dial connects to the Raft half of address. Raft passes no timeout (see NewRaft).
+func (l *StreamLayer) Dial(address raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	raftAddress, _ := SplitAddress(address)
-	conn, err := l.dial(raftAddress, timeout)
+	socket, err := l.dial(raftAddress, CallTimeout)
 	if err != nil {
 		return nil, err
 	}
+	conn := socket
 	if l.TLS != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), min(timeout, HandshakeTimeout))
+		ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
 		defer cancel()
 		if conn, err = l.TLS.DialNode(ctx, conn, l.IDAt(address)); err != nil {
 			return nil, err
@@ -65,7 +75,8 @@ func (l *StreamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	if _, err := conn.Write(preamble(l.clusterID())); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	return l.track(conn)
+	// The kernel accepts connections for a frozen process too, so a new one is no sign of the peer.
+	return l.track(&watchedConn{Conn: conn, socket: socket, dialed: raftAddress, quiet: CallTimeout})
 }
 
 // Accept does not block on the peer: the goroutine that serves a connection reads its preamble.
@@ -74,45 +85,48 @@ func (l *StreamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	inbound := &inboundConn{Conn: conn, clusterID: l.clusterID, release: l.handshakes.add(conn), onPeerClosed: l.OnPeerClosed}
+	inbound := &inboundConn{
+		Conn: conn, clusterID: l.clusterID, admitsCluster: l.AdmitsCluster,
+		release: l.handshakes.add(conn), onPeerClosed: l.OnPeerClosed,
+	}
 	if l.TLS != nil {
 		inbound.raw = &peerConn{Conn: conn, owner: l.TLS}
 		inbound.secured = tls.Server(inbound.raw, l.TLS.folder.ServerConfig())
 		inbound.Conn, inbound.isMember = inbound.secured, l.IsMember
 	}
-	return l.track(inbound)
+	return l.track(&watchedConn{Conn: inbound, socket: conn})
 }
 
 // Close closes the listener and all connections. Raft's transport would leave inbound ones open.
 func (l *StreamLayer) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = true
-	for conn := range l.open {
-		conn.Close()
+	if !l.isClosed() {
+		close(l.closed)
+	}
+	for c := range l.open {
+		c.Conn.Close()
 	}
 	return l.Listener.Close()
 }
 
-func (l *StreamLayer) track(conn net.Conn) (net.Conn, error) {
+func (l *StreamLayer) isClosed() bool {
+	select {
+	case <-l.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+func (l *StreamLayer) track(c *watchedConn) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed {
-		conn.Close()
+	if l.isClosed() {
+		c.Conn.Close()
 		return nil, net.ErrClosed
 	}
-	l.open[conn] = true
-	return &trackedConn{Conn: conn, layer: l}, nil
-}
-
-type trackedConn struct {
-	net.Conn
-	layer *StreamLayer
-}
-
-func (c *trackedConn) Close() error {
-	c.layer.mu.Lock()
-	delete(c.layer.open, c.Conn)
-	c.layer.mu.Unlock()
-	return c.Conn.Close()
+	c.layer = l
+	l.open[c] = true
+	return c, nil
 }

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"strings"
@@ -83,7 +84,7 @@ func TestStreamLayer_RejectsOtherClustersAndProtocols(t *testing.T) {
 
 func dialAs(clusterID string) func(*StreamLayer) (net.Conn, error) {
 	return func(to *StreamLayer) (net.Conn, error) {
-		from := &StreamLayer{dial: DialTCP, clusterID: func() string { return clusterID }, open: map[net.Conn]bool{}}
+		from := NewStreamLayer(nil, DialTCP, "", func() string { return clusterID })
 		return from.Dial(to.self, time.Minute)
 	}
 }
@@ -109,7 +110,7 @@ func TestStreamLayer_CloseEndsEveryConnection(t *testing.T) {
 	if _, err := conn.Read(make([]byte, 1)); err == nil {
 		t.Error("the other side's connection is open")
 	}
-	if _, err := server.track(conn); err == nil {
+	if _, err := server.track(&watchedConn{Conn: conn}); err == nil {
 		t.Error("a closed layer takes a connection")
 	}
 	var _ raft.StreamLayer = server
@@ -125,6 +126,7 @@ func FuzzPreamble(f *testing.F) {
 		got, _ := io.ReadAll(&inboundConn{
 			Conn: recordedConn{idle, bytes.NewReader(sent)}, clusterID: func() string { return ours },
 			release: func() {}, onPeerClosed: func() {},
+			admitsCluster: func(context.Context, string) bool { return false },
 		})
 		var want []byte
 		if bytes.HasPrefix(sent, preamble(ours)) || bytes.HasPrefix(sent, preamble("")) {

@@ -30,8 +30,9 @@ type peerConn struct {
 	owner *TLS
 	chain []*x509.Certificate // the peer's certificates
 
-	isRaft bool // accepted on the Raft port
-	listed bool // its node has been seen among the members
+	isRaft  bool // accepted on the Raft port
+	listed  bool // its node has been seen among the members
+	trusted bool // its node has been seen without a revocation
 
 	// rejectedAt is when the connection was accepted, if its node was already revoked by then.
 	rejectedAt time.Time
@@ -72,6 +73,7 @@ func (s *TLS) track(conn *peerConn, chain []*x509.Certificate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	conn.chain = chain
+	conn.trusted = !s.revoked(chain)
 	s.open[conn] = true
 }
 
@@ -205,7 +207,8 @@ func (s *TLS) closeInvalid(changed bool) (closed int) {
 }
 
 // closeRemoved closes the Raft connections of former members, and all connections of revoked nodes.
-// A node that was never listed may be newer than the list, so its Raft connections stay.
+// A node that was never listed may be newer than the list, so its Raft connections stay until
+// this node learns of its revocation.
 func (s *TLS) closeRemoved(isListed func(id string) bool) int {
 	s.mu.Lock()
 	var removed []*peerConn
@@ -219,11 +222,13 @@ func (s *TLS) closeRemoved(isListed func(id string) bool) int {
 			}
 			continue
 		}
-		if isListed(certs.Of(conn.chain[0]).Name) {
-			conn.listed = true
-		} else if conn.listed {
+		listed := isListed(certs.Of(conn.chain[0]).Name)
+		revoked := s.revoked(conn.chain)
+		if conn.listed && !listed || conn.trusted && revoked {
 			removed = append(removed, conn)
 		}
+		conn.listed = listed
+		conn.trusted = !revoked
 	}
 	s.mu.Unlock()
 	return closeAll(removed)

@@ -23,24 +23,20 @@ func SplitAddress(a raft.ServerAddress) (raftAddress, apiAddress string) {
 	return raftAddress, apiAddress
 }
 
-const (
-	CallTimeout = 10 * time.Second // limits a dial or a Raft call
-	// snapshotPace is the slowest allowed snapshot transfer, in bytes per CallTimeout.
-	snapshotPace = 64 << 10
-)
+// CallTimeout limits a dial, and the time for which a Raft call may make no progress.
+const CallTimeout = 10 * time.Second
 
-// NewRaft returns the transport of one Raft instance.
+// NewRaft starts the transport of one Raft instance. It sets no Timeout, because the layer watches the
+// progress of calls instead (see silence.go).
 func NewRaft(layer *StreamLayer, log hclog.Logger) raft.Transport {
-	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	go layer.watchSilence()
+	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: 3,
-		Timeout: CallTimeout,
 		Logger:  log,
 		// No pipelining: it can deadlock (hashicorp/raft #612), and entries are already batches.
 		MaxRPCsInFlight: 1,
 	})
-	transport.TimeoutScale = snapshotPace
-	return transport
 }
 
 // Close closes a transport that can be closed.
