@@ -250,6 +250,9 @@ func (i *instance) initClusterID(ctx context.Context) error {
 	if n.replica.Machine().ClusterID() != "" {
 		return nil
 	}
+	if err := n.awaitUnclaimed(ctx); err != nil {
+		return err
+	}
 	var id [transport.ClusterIDLen / 2]byte
 	rand.Read(id[:])
 	// The timestamp is 0, because cluster time starts with the engine's first entry.

@@ -13,7 +13,7 @@ func (n *Node) openIdentity() (known bool, err error) {
 			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
 		return known, markedError{err, ErrMisfit}
 	}
-	if known && n.identity.Removed {
+	if known && n.identity.Removed && n.identity.RemovedBy != "" { // otherwise, see recheckRemoval
 		return known, n.removedError()
 	}
 	return known, err

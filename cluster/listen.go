@@ -127,6 +127,7 @@ func (n *Node) openTransport() (raft.Transport, error) {
 		}
 	}
 	layer := transport.NewStreamLayer(listener, n.cfg.DialRaft, n.self, n.ClusterID)
+	layer.AdmitsCluster = n.admitsCluster
 	layer.OnPeerClosed = n.notePeerClosed
 	layer.LimitHandshakes(n.cfg.plan().Handshakes)
 	if n.secure != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,6 +43,12 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 	if err != nil {
 		return "", err
 	}
+	if cluster := n.claimedBy(); cluster != "" { // the new node most likely means that cluster
+		return "", refusal(fsm.CodeNotFound, "%s", n.claimMessage(cluster))
+	}
+	if clusterID == "" || clusterID == emptyNode {
+		n.removals.forget(id)
+	}
 	if clusterID == "" {
 		if _, err := n.checkNewNode(i, id, raftAddress, apiAddress, clusterID); err != nil {
 			return "", err
@@ -52,117 +57,72 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 			return "", err
 		}
 	}
-	if err := n.lockMembership(ctx); err != nil {
+	if clusterID == emptyNode {
+		return n.ClusterID(), n.readmit(ctx, i, id, func() error { return n.removeStaleMember(ctx, i, id, apiAddress) })
+	}
+	server := raft.Server{ID: raft.ServerID(id), Address: ServerAddress(raftAddress, apiAddress)}
+	var known *raft.Server
+	err = n.readmit(ctx, i, id, func() (err error) {
+		if known, err = n.checkNewNode(i, id, raftAddress, apiAddress, clusterID); err != nil {
+			return err
+		}
+		return n.addMember(ctx, i, server, known)
+	})
+	if err != nil {
 		return "", err
+	}
+	if known != nil && known.Suffrage == raft.Voter {
+		return n.ClusterID(), nil
+	}
+	err = n.promote(ctx, i, server)
+	var unreachable *errUnreachable
+	switch {
+	case !errors.As(err, &unreachable):
+		return n.ClusterID(), err
+	case known == nil && n.removeNonVoter(ctx, i, server) == nil:
+		return "", refusal(fsm.CodeNotFound, "%v; the node was not added", err)
+	}
+	return "", refusal(fsm.CodeNotFound, "%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, id)
+}
+
+// readmit makes a node's certificates valid, and runs change under the membership lock.
+func (n *Node) readmit(ctx context.Context, i *instance, id string, change func() error) error {
+	if err := n.lockMembership(ctx); err != nil {
+		return err
 	}
 	defer n.unlockMembership()
 	// After the barrier the configuration is committed. Without it, a change that is later rolled
 	// back could be taken as complete.
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
-		return "", err
+		return err
+	}
+	if err := n.removals.check(id, i.raft.CurrentTerm()); err != nil {
+		return err
 	}
 	if err := n.setRemoved(ctx, id, false); err != nil { // safe: the API rejects a request from the removed node itself
-		return "", err
+		return err
 	}
-	if clusterID == emptyNode {
-		return n.ClusterID(), n.removeStaleMember(ctx, i, id, apiAddress)
-	}
-	known, err := n.checkNewNode(i, id, raftAddress, apiAddress, clusterID)
-	if err != nil {
-		return "", err
-	}
-	address := ServerAddress(raftAddress, apiAddress)
-	if known != nil && known.Suffrage == raft.Voter && known.Address == address {
-		return n.ClusterID(), nil
-	}
-	if err := n.verifyAddress(ctx, id, known, address); err != nil {
-		return "", err
-	}
-	return n.ClusterID(), n.addVoter(ctx, i, raft.Server{ID: raft.ServerID(id), Address: address}, known)
+	return change()
 }
 
-// addVoter adds a node as a non-voter and promotes it when it has caught up. For an existing voter
-// it only updates the address.
-func (n *Node) addVoter(ctx context.Context, i *instance, server raft.Server, known *raft.Server) error {
-	var index uint64
-	err := i.log.wait(ctx, func() raft.Future {
-		future := i.raft.AddNonvoter(server.ID, server.Address, 0, 0)
-		if future.Error() == nil {
-			index = future.Index()
-		}
-		return future
-	})
+// addMember adds a node as a non-voter. For an existing voter it only updates the address.
+func (n *Node) addMember(ctx context.Context, i *instance, server raft.Server, known *raft.Server) error {
+	voter := known != nil && known.Suffrage == raft.Voter
+	if voter && known.Address == server.Address {
+		return nil
+	}
+	if err := n.verifyAddress(ctx, string(server.ID), known, server.Address); err != nil {
+		return err
+	}
+	// For a known non-voter too, so that it catches up to an entry of the current term.
+	err := i.log.wait(ctx, func() raft.Future { return i.raft.AddNonvoter(server.ID, server.Address, 0, 0) })
 	if err != nil {
 		return fmt.Errorf("add node %s: %w", server.ID, err)
 	}
-	if known != nil && known.Suffrage == raft.Voter {
+	if voter {
 		n.logger.Info("node address changed", "moved", server.ID, "from", known.Address, "to", server.Address)
-		return nil
 	}
-	if err := n.waitCaughtUp(ctx, i, server, index); err != nil {
-		var unreachable *errUnreachable
-		if !errors.As(err, &unreachable) || known != nil {
-			return err
-		}
-		if removeErr := i.log.wait(ctx, func() raft.Future { return i.raft.RemoveServer(server.ID, 0, 0) }); removeErr != nil {
-			return refusal(fsm.CodeNotFound, "%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, server.ID)
-		}
-		return refusal(fsm.CodeNotFound, "%v; the node was not added", err)
-	}
-	if slices.Contains(n.cfg.NonVoters, string(server.ID)) {
-		return nil
-	}
-	if err := i.log.wait(ctx, func() raft.Future { return i.raft.AddVoter(server.ID, server.Address, index, 0) }); err != nil {
-		return fmt.Errorf("promote node %s to voter: %w", server.ID, err)
-	}
-	n.logger.Info("node joined", "joined", server.ID)
 	return nil
-}
-
-// errUnreachable reports that a new node has stopped responding.
-type errUnreachable struct{ what string }
-
-func (e *errUnreachable) Error() string { return fmt.Sprintf("%s, for %v", e.what, addTimeout) }
-
-// waitCaughtUp polls the new node until it has applied the entry that added it, which is of the
-// current term, and nearly all later ones. Raft tracks this too, but does not expose it. Sending a
-// large state may take any time, but the node may be unreachable only for addTimeout.
-func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server, entry uint64) error {
-	ticker := time.NewTicker(catchUpPoll)
-	defer ticker.Stop()
-	_, apiAddress := transport.SplitAddress(server.Address)
-	for lastSeen := time.Now(); ; {
-		status, err := n.statusOf(ctx, apiAddress)
-		applied, _ := n.replica.Machine().Applied()
-		switch {
-		case err != nil:
-		case status.NodeId != string(server.ID):
-			return refusal(fsm.CodeConflict, "the node at %s is %s, not %s", apiAddress, status.NodeId, server.ID)
-		case status.AppliedIndex >= entry && status.AppliedIndex+catchUpWithin >= applied:
-			return nil
-		}
-		if err == nil && i.followers.Reachable(server.ID) {
-			lastSeen = time.Now()
-		} else if ctx.Err() == nil && time.Since(lastSeen) > addTimeout {
-			return &errUnreachable{n.describeUnreachable(server, err)}
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("node %s is a non-voter and has not caught up yet (last error: %v): %w", server.ID, err, ctx.Err())
-		case <-ticker.C:
-		}
-		if _, err := n.leader(); err != nil {
-			return err
-		}
-	}
-}
-
-func (n *Node) describeUnreachable(server raft.Server, err error) string {
-	raftAddress, apiAddress := transport.SplitAddress(server.Address)
-	if err != nil {
-		return fmt.Sprintf("node %s has been unreachable at %s (%v)", server.ID, apiAddress, err)
-	}
-	return fmt.Sprintf("node %s has been unreachable at its Raft address %s", server.ID, raftAddress)
 }
 
 // removeStaleMember removes the member entry of a node that has lost its disk. An entry with a

@@ -12,25 +12,13 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
-// discoverAddresses asks all known nodes for their IDs and addresses, and overrides the configured
-// addresses that differ.
-func (n *Node) discoverAddresses(ctx context.Context, i *instance) {
-	addresses := n.knownAPIAddresses(i)
-	answers := make(chan raft.Server, len(addresses))
-	for _, address := range addresses {
-		go func() {
-			status, err := n.quickStatusOf(ctx, address)
-			if err != nil || status.ClusterId != n.ClusterID() {
-				answers <- raft.Server{}
-				return
-			}
-			answers <- raft.Server{ID: raft.ServerID(status.NodeId), Address: raft.ServerAddress(status.Advertised)}
-		}()
-	}
+// overrideAddresses makes Raft call the members at the addresses that they have reported, where those
+// differ from the configured ones.
+func (n *Node) overrideAddresses(i *instance, reports []peerReport) {
 	servers, _ := i.members()
 	moved := map[raft.ServerID]raftadapter.Moved{}
-	for range addresses {
-		found := <-answers
+	for _, r := range reports {
+		found := raft.Server{ID: raft.ServerID(r.NodeId), Address: raft.ServerAddress(r.Advertised)}
 		configured, known := member(servers, string(found.ID))
 		if known && string(found.ID) != n.cfg.NodeID && found.Address != "" && found.Address != configured.Address {
 			moved[found.ID] = raftadapter.Moved{Configured: configured.Address, Actual: found.Address}

@@ -3,46 +3,58 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // isMember returns nil if a node that presented a certificate may make Raft calls to this one. A
 // removed node keeps its certificate, and must be rejected. A node that was down for long may not
 // know a newer member, which may even be the leader, so it asks the members that it knows.
 func (n *Node) isMember(ctx context.Context, id string) error {
-	i := n.instance.Load()
-	for i == nil { // Raft is still starting on this node
-		if !sleep(ctx.Done(), 10*time.Millisecond) {
-			return fmt.Errorf("node %s is not yet known as a member: %w", id, ctx.Err())
-		}
-		i = n.instance.Load()
+	i, err := n.awaitInstance(ctx)
+	if err != nil {
+		return fmt.Errorf("node %s is not yet known as a member: %w", id, err)
 	}
 	if n.isListed(id) {
 		return nil
 	}
-	asked := n.otherMembers()
-	if len(i.raft.GetConfiguration().Configuration().Servers) == 0 { // it is still joining
-		if asked = n.seedAddresses(); len(asked) == 0 {
-			return nil // it was restarted without --join, and only the leader's call can let it continue
-		}
+	found := n.surveyPeers(ctx, i)
+	listsIt := func(r peerReport) bool { return r.entryOf(id) != nil }
+	if found.leader != nil && listsIt(*found.leader) {
+		return nil
 	}
-	heard := make(chan bool, len(asked))
-	for _, address := range asked {
-		go func() {
-			status, err := n.quickStatusOf(ctx, address)
-			heard <- err == nil && status.GetClusterId() == n.ClusterID() && lists(status, id)
-		}()
-	}
-	for range asked {
-		if <-heard {
-			return nil
-		}
+	if found.leader == nil && !i.leads() && (slices.ContainsFunc(found.ours, listsIt) || n.mayBeNewMember(i, id)) {
+		return nil
 	}
 	return fmt.Errorf("node %s is not a member of this cluster, according to this node and the nodes that it can reach", id)
+}
+
+// mayBeNewMember reports whether to accept a node for which nobody can vouch. The members that this node
+// knows may all have been replaced or have failed, and only the caller could then bring it up to date.
+// A node certificate that is not revoked could join the cluster anyway.
+func (n *Node) mayBeNewMember(i *instance, id string) bool {
+	if _, leader := i.raft.LeaderWithID(); leader != "" {
+		return string(leader) == id
+	}
+	if len(i.raft.GetConfiguration().Configuration().Servers) == 0 {
+		return len(n.seedAddresses()) == 0 // it knows no revocations yet, so it waits for its seeds if it has any
+	}
+	return !n.isRevoked(id)
+}
+
+// awaitInstance waits while Raft starts. Its transport accepts connections a moment earlier.
+func (n *Node) awaitInstance(ctx context.Context) (*instance, error) {
+	for {
+		if i := n.instance.Load(); i != nil {
+			return i, nil
+		}
+		if !sleep(ctx.Done(), 10*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // isListed reports whether a node is in this node's latest configuration.
@@ -53,15 +65,6 @@ func (n *Node) isListed(id string) bool {
 	}
 	_, known := member(i.raft.GetConfiguration().Configuration().Servers, id)
 	return known
-}
-
-func lists(status *apiv1.ClusterStatusResponse, id string) bool {
-	for _, node := range status.GetNodes() {
-		if node.GetId() == id {
-			return true
-		}
-	}
-	return false
 }
 
 // setRemoved records whether the certificates of a node are revoked once it is not a member. The

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -24,31 +25,27 @@ type errJoin struct{ reason string }
 func (e *errJoin) Error() string        { return "cluster: this node cannot join: " + e.reason }
 func (e *errJoin) Is(target error) bool { return target == ErrMisfit }
 
-// join asks to join the cluster until this node is a voter, and then maintains its membership.
-func (n *Node) join(ctx context.Context) error {
-	select {
-	case <-n.bootstrapDone:
-	case <-ctx.Done():
+// askToJoin asks the leader to add this node, and waits until it is a voter. It returns an error only if
+// asking again would not help.
+func (n *Node) askToJoin(ctx context.Context, i *instance, found survey) error {
+	through, ok := found.pathToLeader()
+	if !ok {
+		n.logger.Info("not a member yet; waiting for a node that knows the leader", "error", found.err)
 		return nil
 	}
-	if n.currentIdentity().Joining {
-		if err := n.retryJoin(ctx, n.askToJoin); err != nil || ctx.Err() != nil {
-			return err
-		}
+	err := n.registerAddress(ctx, i, through.address)
+	switch {
+	case err == nil:
+		n.logger.Info("joined the cluster", "through", through.address)
+		return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
+	case found.leader != nil && strings.Contains(err.Error(), removedPhrase):
+		return n.acceptRemoval(found.leader.NodeId)
+	case errors.Is(err, ErrMisfit):
+		return err
+	case ctx.Err() == nil:
+		n.logger.Info("not a member yet; retrying", "through", through.address, "error", err)
 	}
-	return n.maintainMembership(ctx)
-}
-
-func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err error) {
-	i := n.instance.Load()
-	if i == nil {
-		return false, nil // Raft is starting
-	}
-	if err := n.registerAddress(ctx, i, address); err != nil {
-		return false, err
-	}
-	n.logger.Info("joined the cluster", "through", address)
-	return true, n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
+	return nil
 }
 
 // registerAddress sends this node's addresses to the cluster through one of its nodes, and returns
@@ -57,24 +54,6 @@ func (n *Node) registerAddress(ctx context.Context, i *instance, through string)
 	raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 	_, err := n.callAddNode(ctx, through, raftAddress, apiAddress, n.ClusterID())
 	return err
-}
-
-// retryJoin calls ask for each seed address in turn, until ask reports done or a permanent error.
-func (n *Node) retryJoin(ctx context.Context, ask func(ctx context.Context, address string) (done bool, err error)) error {
-	for {
-		for _, address := range n.seedAddresses() {
-			done, err := ask(ctx, address)
-			switch {
-			case done, errors.Is(err, ErrMisfit), ctx.Err() != nil:
-				return err
-			case err != nil:
-				n.logger.Info("not a member yet; retrying", "through", address, "error", err)
-			}
-		}
-		if !sleep(ctx.Done(), joinRetry) {
-			return nil
-		}
-	}
 }
 
 // callAddNode calls AddNode on a node, which forwards it to the leader. A rejection is permanent.

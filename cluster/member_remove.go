@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -30,6 +31,7 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 		return err
 	}
 	defer n.unlockMembership()
+	term := i.raft.CurrentTerm()
 	servers, _ := i.members()
 	if _, known := member(servers, id); !known {
 		return unknownNodeError(servers, id)
@@ -53,6 +55,7 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	if err := i.log.change(ctx, func() raft.Future { return i.raft.RemoveServer(raft.ServerID(id), 0, 0) }); err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}
+	n.removals.note(id, term)
 	n.logger.Info("node removed", "removed", id)
 	return nil
 }
@@ -73,4 +76,43 @@ func (n *Node) transferBeforeRemoval(ctx context.Context, i *instance, to []raft
 			return i.raft.State() != raft.Leader
 		}
 	}
+}
+
+// removedPhrase is in the errors by which a leader tells a node of its removal: that of removals.check,
+// and the API's rejection of a revoked certificate, which has no code of its own.
+const removedPhrase = "was removed from the cluster"
+
+// removals holds the nodes that an operator has removed through this leader. A node that was still
+// joining keeps asking to be added, which would undo its removal. They count only within their term,
+// because another leader may readmit them.
+type removals struct {
+	mu   sync.Mutex
+	term uint64
+	ids  map[string]bool
+}
+
+func (r *removals) note(id string, term uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.term != term {
+		r.term = term
+		r.ids = map[string]bool{}
+	}
+	r.ids[id] = true
+}
+
+func (r *removals) forget(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.ids, id)
+}
+
+// check rejects a node that was removed in a term.
+func (r *removals) check(id string, term uint64) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.term != term || !r.ids[id] {
+		return nil
+	}
+	return refusal(fsm.CodeConflict, "node %s %s: to add it again, start it with a new data directory", id, removedPhrase)
 }

@@ -11,47 +11,63 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // membershipPollInterval is how often a node without a leader asks the others about its membership.
 const membershipPollInterval = time.Second
 
-// maintainMembership keeps this node's member entry correct, until ctx is done. Raft does not tell
-// a node that it was removed, or that it is configured with a different address: the node just
-// stops hearing from the others. So a node without a leader asks them.
+// maintainMembership makes this node a voter and keeps its member entry correct, until ctx is done.
+// Raft does not tell a node that it was removed, or that it is configured with a different address:
+// the node just stops hearing from the others. So a node without a leader asks them.
 func (n *Node) maintainMembership(ctx context.Context) error {
-	verified := len(n.cfg.Join) == 0 // a node with Config.Join checks once that it can reach its own cluster
-	ticker := time.NewTicker(membershipPollInterval)
-	defer ticker.Stop()
+	select {
+	case <-n.bootstrapDone:
+	case <-ctx.Done():
+		return nil
+	}
+	if err := n.recheckRemoval(); err != nil {
+		return err
+	}
+	verified := len(n.cfg.Join) == 0 // a node with Config.Join checks once which cluster is there
 	for {
-		if i := n.instance.Load(); i != nil && (!verified || i.needsMembershipCheck()) {
-			if _, leader := i.raft.LeaderWithID(); leader == "" {
-				n.discoverAddresses(ctx, i)
-			}
-			reached, err := n.checkMembership(ctx, i)
-			verified = verified || reached
-			var exitErr *ExitError
-			if errors.Is(err, ErrMisfit) || errors.As(err, &exitErr) {
+		i, err := n.awaitInstance(ctx)
+		if err != nil {
+			return nil
+		}
+		n.notePeers(i)
+		if !verified || i.needsMembershipCheck() {
+			found := n.surveyPeers(ctx, i)
+			verified = verified || len(found.ours)+len(found.foreign) > 0
+			if err := n.checkMembership(ctx, i, found); err != nil {
 				return err
 			}
-			if err != nil && ctx.Err() == nil {
-				n.logger.Warn("this node's address differs from the one in the cluster's configuration", "error", err)
-			}
 		}
-		select {
-		case <-ctx.Done():
+		if n.currentIdentity().Joining {
+			sleep(ctx.Done(), joinRetry)
+		} else {
+			sleep(ctx.Done(), membershipPollInterval)
+			n.waitWhileCalm(ctx)
+		}
+		if ctx.Err() != nil {
 			return nil
-		case <-ticker.C:
 		}
-		n.waitWhileCalm(ctx)
 	}
 }
 
-// needsMembershipCheck reports whether this node has no leader, or is not a member at its current
-// address.
+// notePeers records that this node's cluster has other members, for checkStrangers.
+func (n *Node) notePeers(i *instance) {
+	if n.ClusterID() == "" || i.isSoleMember() {
+		return
+	}
+	if err := n.changeIdentity(func(id *datadir.Identity) { id.HadPeers = true }); err != nil {
+		n.logger.Debug("cannot record that the cluster has other members; will retry", "error", err)
+	}
+}
+
+// needsMembershipCheck reports whether this node is joining, has no leader, or is not a member at its
+// current address.
 func (i *instance) needsMembershipCheck() bool {
-	if _, leader := i.raft.LeaderWithID(); leader == "" {
+	if _, leader := i.raft.LeaderWithID(); leader == "" || i.node.currentIdentity().Joining {
 		return true
 	}
 	servers, _ := i.members()
@@ -59,44 +75,80 @@ func (i *instance) needsMembershipCheck() bool {
 	return !known || self.Address != i.transport.LocalAddr()
 }
 
-// checkMembership asks the other nodes in turn for this node's member entry. It corrects a stale
-// address, and returns an ExitError if the node was removed. reached reports whether a node of the
-// same cluster responded.
-func (n *Node) checkMembership(ctx context.Context, i *instance) (reached bool, err error) {
-	if i.raft.State() == raft.Leader && i.needsMembershipCheck() {
+// checkMembership acts on what the other nodes have said. It returns an error if the node must stop.
+func (n *Node) checkMembership(ctx context.Context, i *instance, found survey) error {
+	if err := n.checkStrangers(i, found); err != nil {
+		return err
+	}
+	if _, leader := i.raft.LeaderWithID(); leader == "" {
+		n.overrideAddresses(i, found.ours)
+	}
+	if n.currentIdentity().Joining {
+		if i.leads() { // it was promoted, and the response was lost
+			return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
+		}
+		return n.askToJoin(ctx, i, found)
+	}
+	if n.confirmsRemoval(found.leader) {
+		return n.acceptRemoval(found.leader.NodeId)
+	}
+	err := n.correctAddress(ctx, i, found)
+	if errors.Is(err, ErrMisfit) {
+		return err
+	}
+	if err != nil && ctx.Err() == nil {
+		n.logger.Warn("this node's address differs from the one in the cluster's configuration", "error", err)
+	}
+	return nil
+}
+
+// correctAddress has the leader update this node's member entry if that has another address.
+func (n *Node) correctAddress(ctx context.Context, i *instance, found survey) error {
+	if i.leads() && i.needsMembershipCheck() {
 		raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 		_, err := n.AddNode(ctx, n.cfg.NodeID, raftAddress, apiAddress, n.ClusterID())
-		return false, err
+		return err
 	}
-	newest, _ := n.replica.Machine().Configuration()
-	for _, address := range n.knownAPIAddresses(i) {
-		status, err := n.quickStatusOf(ctx, address)
-		switch {
-		case err != nil || status.ClusterId == "":
-			continue
-		case status.ClusterId != n.ClusterID() && slices.Contains(n.cfg.Join, address):
-			return true, &errJoin{fmt.Sprintf("its data directory %s belongs to cluster %s, and %s to cluster %s",
-				n.cfg.DataDir, n.ClusterID(), address, status.ClusterId)}
-		case status.ClusterId != n.ClusterID():
-			continue
-		}
-		reached = true
-		if status.MembersIndex == 0 || status.MembersIndex < newest {
-			continue // its configuration is uncommitted, or older than this node's
-		}
-		at := slices.IndexFunc(status.Nodes, func(m *apiv1.Node) bool { return m.Id == n.cfg.NodeID })
-		if at < 0 {
-			if err := n.changeIdentity(func(id *datadir.Identity) { id.Removed = true }); err != nil {
-				return reached, err
-			}
-			return reached, n.removedError()
-		}
-		if ServerAddress(status.Nodes[at].RaftAddress, status.Nodes[at].ApiAddress) != i.transport.LocalAddr() {
-			return reached, n.registerAddress(ctx, i, address)
-		}
-		return reached, nil
+	through, ok := found.pathToLeader()
+	if !ok {
+		return nil
 	}
-	return reached, nil
+	entry := through.entryOf(n.cfg.NodeID)
+	if entry == nil || ServerAddress(entry.RaftAddress, entry.ApiAddress) == i.transport.LocalAddr() {
+		return nil
+	}
+	return n.registerAddress(ctx, i, through.address)
+}
+
+// confirmsRemoval reports whether the committed configuration of a leader, which may be nil, lacks this
+// node. No other node's word counts: it may have been down since before this node joined.
+func (n *Node) confirmsRemoval(leader *peerReport) bool {
+	own, _ := n.replica.Machine().Configuration()
+	committed := leader != nil && leader.MembersIndex != 0 && leader.MembersIndex >= own
+	return committed && n.ClusterID() != "" && leader.entryOf(n.cfg.NodeID) == nil
+}
+
+// acceptRemoval records a leader's word that this node was removed, and returns the ExitError.
+func (n *Node) acceptRemoval(leader string) error {
+	err := n.changeIdentity(func(id *datadir.Identity) {
+		id.Removed = true
+		id.RemovedBy = leader
+	})
+	if err != nil {
+		return err
+	}
+	return n.removedError()
+}
+
+// recheckRemoval forgets a removal that no leader has confirmed. If it was a mistake, the cluster may need
+// this node's vote and data. If not, the node is like any that was removed while it was down.
+func (n *Node) recheckRemoval() error {
+	if !n.currentIdentity().Removed {
+		return nil
+	}
+	n.logger.Warn("an earlier release recorded this node as removed, which may have been a mistake; " +
+		"it takes part until a leader confirms the removal")
+	return n.changeIdentity(func(id *datadir.Identity) { id.Removed = false })
 }
 
 func (n *Node) removedError() error {

@@ -90,6 +90,8 @@ type Node struct {
 	identity       datadir.Identity
 	clusterIDSaved atomic.Bool   // the state's cluster ID is in node.json
 	membershipLock chan struct{} // semaphore; see lockMembership
+	removals       removals
+	strangers      strangers
 
 	absentPeers atomic.Pointer[[]string] // IDs that the bootstrap waits for; nil: none
 
@@ -321,7 +323,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.compareHashes(background) })
 	front, frontCtx := errgroup.WithContext(ctx)
 	front.Go(func() error { return n.replicate(frontCtx) }) // Raft, and with it the terms of leadership
-	front.Go(func() error { return n.join(frontCtx) })
+	front.Go(func() error { return n.maintainMembership(frontCtx) })
 
 	err := front.Wait()
 	endBackground()

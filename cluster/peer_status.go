@@ -165,7 +165,11 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	s := response.Msg
 	id := n.memberAtAPI(apiAddress)
 	ours, theirs := n.ClusterID(), s.GetClusterId()
-	if id != "" && id != s.GetNodeId() || ours != "" && theirs != "" && ours != theirs {
+	foreign := ours != "" && theirs != "" && ours != theirs
+	if foreign {
+		n.warnOfStranger(peerReport{ClusterStatusResponse: s, address: apiAddress})
+	}
+	if foreign || id != "" && id != s.GetNodeId() {
 		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
 		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
 	}

@@ -68,6 +68,7 @@ func (n *Node) startInstance() (*instance, error) {
 		return nil, err
 	}
 	i.gate.Follows = i.follows
+	i.gate.Inspect = i.admitCandidate
 	network = i.gate.Guard(network)
 	if i.transport, err = i.wrapTransport(network); err == nil {
 		err = i.start()

@@ -50,6 +50,9 @@ func (n *Node) Unready() string {
 	if why := n.divergence(); why != "" {
 		return why
 	}
+	if cluster := n.claimedBy(); cluster != "" {
+		return n.claimMessage(cluster)
+	}
 	if n.progress.stalled() {
 		return "the node has stopped applying log entries"
 	}

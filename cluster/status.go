@@ -23,7 +23,8 @@ func (n *Node) Status() Status {
 		ClusterVersion: n.replica.Machine().Version(), NewestVersion: n.cfg.maxVersion,
 		Process: n.process, Advertised: string(n.self), Founders: n.bootstrapPeerList(),
 		DiskFull: n.diskLow.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.backupActive.Load(),
-		GivingWay: n.throttledNamespaces(),
+		GivingWay:       n.throttledNamespaces(),
+		BootstrapsAlone: len(n.seedAddresses()) == 0, ClaimedBy: n.claimedBy(),
 	}
 	if absent := n.absentPeers.Load(); absent != nil {
 		s.AbsentFounders = *absent
@@ -47,10 +48,11 @@ func (n *Node) Status() Status {
 	if i == nil {
 		return s
 	}
+	s.Term = i.raft.CurrentTerm() // first, so that a node that is deposed now does not seem to lead the next term
 	leaderAddress, leader := i.raft.LeaderWithID()
 	_, s.LeaderAddress = transport.SplitAddress(leaderAddress)
 	s.LeaderID = string(leader)
-	s.Term, s.CommitIndex = i.raft.CurrentTerm(), i.raft.CommitIndex()
+	s.CommitIndex = i.raft.CommitIndex()
 	s.FirstLogIndex, _ = n.logs.FirstIndex()
 	s.LastLogIndex, _ = n.logs.LastIndex()
 	s.LogBytes = n.logs.Size.Appended()

@@ -110,7 +110,7 @@ func rejectWith(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Requ
 }
 
 // rejectRemovedNodes rejects the certificate of a node that was removed from the cluster. Such a
-// node may only read the member IDs, from which it learns that it has to exit.
+// node may only read the member IDs and who leads, from which it learns that it has to exit.
 func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 	errors := connect.NewErrorWriter()
 	membership := connect.NewUnaryHandler(apiv1connect.FanfoldClusterStatusProcedure, s.memberIDs, connect.WithReadMaxBytes(1<<10))
@@ -141,7 +141,10 @@ func (s *server) memberIDs(
 		return nil, wireError(&apiv1.ErrorInfo{Code: authz.CodeUnauthenticated, Message: removedMessage(who.Name)})
 	}
 	status := s.host.Status()
-	res := &apiv1.ClusterStatusResponse{ClusterId: status.ClusterID, NodeId: status.NodeID, MembersIndex: status.MembersIndex}
+	res := &apiv1.ClusterStatusResponse{
+		ClusterId: status.ClusterID, NodeId: status.NodeID, MembersIndex: status.MembersIndex,
+		LeaderId: status.LeaderID, LeaderAddress: status.LeaderAddress, Term: status.Term,
+	}
 	for _, n := range status.Nodes {
 		res.Nodes = append(res.Nodes, &apiv1.Node{Id: n.ID})
 	}

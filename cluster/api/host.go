@@ -78,6 +78,8 @@ type Status struct {
 
 	CertificateExpires time.Time // zero without TLS
 	SnapshotTooLarge   bool      // the disk had no room for the latest snapshot from the leader
+	BootstrapsAlone    bool      // with an empty data directory, this node would start a cluster of its own
+	ClaimedBy          string    // it has done so, and the cluster with this ID calls it as a member
 
 	Disk DiskStatus
 	Load LoadStatus

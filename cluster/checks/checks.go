@@ -27,7 +27,7 @@ const (
 
 // Node checks the node that has given its status, which may be nil.
 func Node(s *apiv1.ClusterStatusResponse) []Check {
-	return slices.Concat(stateHashes(s), nodeDisk(s), nodeSync(s), streams(s))
+	return slices.Concat(secondCluster(s), stateHashes(s), nodeDisk(s), nodeSync(s), streams(s))
 }
 
 // Cluster checks the cluster as one node sees it. It skips the members in foreign, which belong to

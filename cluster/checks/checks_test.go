@@ -120,3 +120,24 @@ func TestWithProblems_KeepsTheSevereOnesFirst(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestChecks_ReportsWhoStartsASecondCluster(t *testing.T) {
+	for _, c := range []struct {
+		members int
+		node    *apiv1.NodeSafeguards
+		want    string
+	}{
+		{members: 1, node: &apiv1.NodeSafeguards{BootstrapsAlone: true}},
+		{members: 3, node: &apiv1.NodeSafeguards{}},
+		{members: 3, node: &apiv1.NodeSafeguards{BootstrapsAlone: true}, want: Warn},
+		{members: 1, node: &apiv1.NodeSafeguards{ClaimedBy: "ab"}, want: Fail},
+	} {
+		got := ""
+		for _, f := range Node(&apiv1.ClusterStatusResponse{Safeguards: c.node, Nodes: make([]*apiv1.Node, c.members)}) {
+			got += f.Result
+		}
+		if got != c.want {
+			t.Errorf("%d members, %v: got %q, want %q", c.members, c.node, got, c.want)
+		}
+	}
+}

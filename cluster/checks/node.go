@@ -8,6 +8,28 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
+// secondCluster reports a member that would start a second cluster after the loss of its disk, and a node
+// that seems to have done so.
+func secondCluster(s *apiv1.ClusterStatusResponse) []Check {
+	c := Check{About: "bootstrap of " + s.GetNodeId()}
+	switch g := s.GetSafeguards(); {
+	case g.GetClaimedBy() != "":
+		c.Result = Fail
+		c.Title = "Node " + s.GetNodeId() + " has started a second cluster"
+		c.Says = "it has started a cluster of its own, but cluster " + g.GetClaimedBy() + " calls it as a member"
+		c.Next = "if it has lost its disk, stop it, move its data directory aside, and start it with --join; " +
+			"see \"Two clusters\" in docs/backup.md"
+	case g.GetBootstrapsAlone() && len(s.GetNodes()) > 1:
+		c.Result = Warn
+		c.Title = "Node " + s.GetNodeId() + " would not rejoin after losing its disk"
+		c.Says = "it has no other node in --peers or --join, so with an empty directory it starts a second cluster"
+		c.Next = "restart it with all members in --peers, and with --wait-for-peers"
+	default:
+		return nil
+	}
+	return []Check{c}
+}
+
 // stateHashes reports what a node's comparisons of state hashes have found. It reports nothing for
 // a node that has not compared any yet.
 func stateHashes(s *apiv1.ClusterStatusResponse) []Check {

@@ -27,6 +27,11 @@ type Identity struct {
 	Cluster string `json:"cluster,omitempty"` // 128 bits in hex; empty until the node learns it
 	Joining bool   `json:"joining,omitempty"` // the node is joining and is not a voter yet
 	Removed bool   `json:"removed,omitempty"` // the node was permanently removed
+	// RemovedBy is the leader that confirmed the removal. Releases before 0.6 believed any node, and
+	// did not set it. HadPeers says that the node has been in a cluster with others. The checksum omits
+	// both.
+	RemovedBy string `json:"removed_by,omitempty"`
+	HadPeers  bool   `json:"had_peers,omitempty"`
 	// Diverged is the log index at which the state differed from the majority's. The checksum omits
 	// it, so that an older binary can still read the file.
 	Diverged uint64 `json:"diverged,omitempty"`

@@ -6111,6 +6111,8 @@ type NodeSafeguards struct {
 	ExpiringTokens       uint32                 `protobuf:"varint,3,opt,name=expiring_tokens,json=expiringTokens,proto3" json:"expiring_tokens,omitempty"`                     // those that expire within a week
 	TokenExpiresMs       int64                  `protobuf:"varint,4,opt,name=token_expires_ms,json=tokenExpiresMs,proto3" json:"token_expires_ms,omitempty"`                   // the first of them
 	BackupMs             int64                  `protobuf:"varint,5,opt,name=backup_ms,json=backupMs,proto3" json:"backup_ms,omitempty"`                                       // when a backup last read from this process; 0: never
+	BootstrapsAlone      bool                   `protobuf:"varint,6,opt,name=bootstraps_alone,json=bootstrapsAlone,proto3" json:"bootstraps_alone,omitempty"`                  // with an empty data directory, it would start a cluster of its own
+	ClaimedBy            string                 `protobuf:"bytes,7,opt,name=claimed_by,json=claimedBy,proto3" json:"claimed_by,omitempty"`                                     // it has done so, and the cluster with this ID calls it as a member
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -6178,6 +6180,20 @@ func (x *NodeSafeguards) GetBackupMs() int64 {
 		return x.BackupMs
 	}
 	return 0
+}
+
+func (x *NodeSafeguards) GetBootstrapsAlone() bool {
+	if x != nil {
+		return x.BootstrapsAlone
+	}
+	return false
+}
+
+func (x *NodeSafeguards) GetClaimedBy() string {
+	if x != nil {
+		return x.ClaimedBy
+	}
+	return ""
 }
 
 // StoredData is the jobs of a queue in one state, or their replies.
@@ -7840,13 +7856,16 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fReleasedTask\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\tR\x04step\x12\x13\n" +
-	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xce\x01\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\x98\x02\n" +
 	"\x0eNodeSafeguards\x124\n" +
 	"\x16certificate_expires_ms\x18\x01 \x01(\x03R\x14certificateExpiresMs\x12\x16\n" +
 	"\x06tokens\x18\x02 \x01(\bR\x06tokens\x12'\n" +
 	"\x0fexpiring_tokens\x18\x03 \x01(\rR\x0eexpiringTokens\x12(\n" +
 	"\x10token_expires_ms\x18\x04 \x01(\x03R\x0etokenExpiresMs\x12\x1b\n" +
-	"\tbackup_ms\x18\x05 \x01(\x03R\bbackupMs\"j\n" +
+	"\tbackup_ms\x18\x05 \x01(\x03R\bbackupMs\x12)\n" +
+	"\x10bootstraps_alone\x18\x06 \x01(\bR\x0fbootstrapsAlone\x12\x1d\n" +
+	"\n" +
+	"claimed_by\x18\a \x01(\tR\tclaimedBy\"j\n" +
 	"\n" +
 	"StoredData\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
