@@ -42,6 +42,13 @@ type health struct {
 
 func newHealth() *health { return &health{failed: make(chan struct{})} }
 
+func (h *health) record(err error) {
+	h.once.Do(func() {
+		h.err = err
+		close(h.failed)
+	})
+}
+
 func (h *health) firstError() error {
 	select {
 	case <-h.failed:
@@ -79,7 +86,7 @@ func (l eventLog) Fatalf(format string, args ...any) {
 
 func (l eventLog) fail(exitCode int, reason string, err error) (fatal bool) {
 	h := l.health
-	h.once.Do(func() { h.err = err; close(h.failed) })
+	h.record(err)
 	fatal = h.live.Load()
 	if fatal {
 		l.opts.OnFatal(exitCode, reason)

@@ -46,7 +46,7 @@ func fill(s *Store, po *pebble.Options, fs vfs.FS, dir string, r io.Reader) (met
 	if err = errors.Join(err, t.closeTable()); err != nil {
 		return meta, err
 	}
-	return meta, errors.Join(db.Ingest(context.Background(), t.paths), fs.RemoveAll(t.dir))
+	return meta, errors.Join(db.Ingest(context.Background(), t.paths), s.health.firstError(), fs.RemoveAll(t.dir))
 }
 
 // readMeta reads the start of a snapshot, up to its first key.

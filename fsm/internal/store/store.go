@@ -56,8 +56,10 @@ func Open(fs vfs.FS, dir string, o Options) (*Store, error) {
 // open opens a store. If live is false, as during a restore, a background error is returned by
 // Flush and is not fatal.
 func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options, error) {
+	h := newHealth()
+	fs = fatalDirSync{FS: fs, health: h, onFatal: o.OnFatal} // before the default, which panics
 	o.setDefaults()
-	s := &Store{Readers: newReaders(), opts: o, health: newHealth(), backpressure: newBackpressure()}
+	s := &Store{Readers: newReaders(), opts: o, health: h, backpressure: newBackpressure()}
 	s.health.live.Store(live)
 	s.pacer = &pacer{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), o.MemtableBytes)}
 	po := pebbleOptions(s.pacer, &s.opts, s.health, s.backpressure)

@@ -75,12 +75,13 @@ func (o *Options) Scaled(full int) int {
 func (o *Options) SetDefaults() store.Options {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.CacheBytes = cmp.Or(o.CacheBytes, int64(o.Scaled(store.DefaultCacheBytes)))
+	onFatal := o.OnFatal // without one, the store returns an error where it can
 	if o.OnFatal == nil {
 		o.OnFatal = store.PanicOnFatal
 	}
 	return store.Options{
 		Logger: o.Logger, CacheBytes: o.CacheBytes, MemtableBytes: int64(o.Scaled(store.DefaultMemtableBytes)),
 		OpenTables:     o.OpenTables,
-		NoPeriodicWork: o.Still, OnFatal: o.OnFatal, Sleep: o.Sleep, Uptime: o.Uptime, Background: o.Background,
+		NoPeriodicWork: o.Still, OnFatal: onFatal, Sleep: o.Sleep, Uptime: o.Uptime, Background: o.Background,
 	}
 }
