@@ -71,6 +71,9 @@ func Open(dir string, fallback Kind, fs vfs.FS, o wal.Options) (Stores, error) {
 	if err != nil {
 		return Stores{}, err
 	}
+	if err := checkLogNotLost(dir, kind); err != nil {
+		return Stores{}, err
+	}
 	if err := durable.MakeDir(vfs.Default, dir); err != nil {
 		return Stores{}, err
 	}
@@ -123,6 +126,9 @@ func OpenReadOnly(dir string) (ReadOnlyLog, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkLogNotLost(dir, kind); err != nil {
+		return nil, err
+	}
 	if kind == WAL {
 		return openWAL(vfs.Default, filepath.Join(dir, logDir), wal.Options{ReadOnly: true})
 	}
@@ -131,6 +137,19 @@ func OpenReadOnly(dir string) (ReadOnlyLog, error) {
 		return nil, err
 	}
 	return openBolt(path, 0, true)
+}
+
+// Salvage is OpenReadOnly for a log that may be damaged, of which only the entries after an index
+// are needed. If damage is not nil, log has only the first of those, or is nil.
+func Salvage(dir string, after uint64) (log ReadOnlyLog, damage error) {
+	log, damage = OpenReadOnly(dir)
+	if errors.Is(damage, wal.ErrCorrupt) {
+		return wal.Salvage(vfs.Default, filepath.Join(dir, logDir), after)
+	}
+	if damage != nil {
+		return nil, damage
+	}
+	return log, nil
 }
 
 func exists(path string) (bool, error) {
