@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
@@ -56,11 +57,33 @@ func storeExitCode(err error) int {
 
 // exitIfCorrupt converts an error that reports corruption on disk to an ExitError, and returns
 // other errors unchanged.
-func exitIfCorrupt(dir string, err error) error {
+func (n *Node) exitIfCorrupt(err error) error {
 	if !errors.Is(err, durable.ErrCorrupt) {
 		return err
 	}
-	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%v; empty the data directory %s and restart the node to rejoin the cluster", err, dir)}
+	return n.corruptf("%v", err)
+}
+
+// corruptf returns the ExitError of a node whose data is corrupt or incomplete.
+//
+// All such errors give the same advice. A damaged node cannot know whether others have its data:
+// its list of members may be lost or stale, and so may their disks. So the advice deletes nothing,
+// and leaves the choice to the operator.
+func (n *Node) corruptf(format string, args ...any) *ExitError {
+	advice := fmt.Sprintf(". Keep %[1]s: it may be the only copy. If this is a single or embedded node, stop its "+
+		"process, save what is intact with `fanfold backup --data %[1]s saved.backup`, move the directory aside, "+
+		"and run `fanfold restore saved.backup --id %[2]s --data %[1]s`. If other nodes have a leader, move the "+
+		"directory aside and start this node with --peers or --join. See docs/backup.md#a-damaged-data-directory",
+		shellWord(n.cfg.DataDir), n.cfg.NodeID)
+	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(format, args...) + advice}
+}
+
+// shellWord quotes a path that a shell would split or expand.
+func shellWord(path string) string {
+	if !strings.ContainsAny(path, " \t'\"`$&;|<>()*?[]{}#!") {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
 // classifyStateError marks a failure to open the state as corruption, unless the disk failed or the
@@ -80,13 +103,16 @@ func classifyStateError(err error) error {
 // that, since none can continue safely. It takes no lock, so it may be called with any locks held.
 func (n *Node) fail(code int, reason string) {
 	failure := &ExitError{Code: code, Reason: reason}
+	if code == ExitCorruption {
+		failure = n.corruptf("%s", reason)
+	}
 	if !n.failed.CompareAndSwap(nil, failure) {
 		<-n.exited
 		return
 	}
 	defer close(n.exited)
 	// Logging may block, because whatever reads the output may be stuck on the stalled disk.
-	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
+	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", failure.Reason) })
 	if n.cfg.OnFatal != nil {
 		n.cfg.OnFatal(failure)
 	}

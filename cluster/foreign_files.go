@@ -114,13 +114,3 @@ func (c *Config) hasHistory() bool {
 }
 
 func (c *Config) inDataDir(name string) string { return c.FS.PathJoin(c.DataDir, name) }
-
-// openStateDir opens the state directory. Without node.json, nothing in it is a leftover of this
-// node: it may be a link to another node's.
-func (n *Node) openStateDir() (*datadir.StateDir, error) {
-	dir, err := datadir.OpenStateDir(n.cfg.FS, n.cfg.stateDir())
-	if err != nil || n.currentIdentity().Node == "" {
-		return dir, err
-	}
-	return dir, dir.RemoveLeftovers(n.logger)
-}

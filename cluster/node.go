@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -145,7 +144,7 @@ func Open(cfg Config) (*Node, error) {
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
 	n.watch = diskguard.NewWatchdog(cfg.StallTimeout, n.logger, n.fail)
 	if err := n.open(); err != nil {
-		return nil, errors.Join(exitIfCorrupt(cfg.DataDir, err), n.closeAll())
+		return nil, errors.Join(n.exitIfCorrupt(err), n.closeAll())
 	}
 	return n, nil
 }
@@ -178,9 +177,6 @@ func (n *Node) open() error {
 	if err := n.openState(); err != nil {
 		return err
 	}
-	if index, _ := n.replica.Machine().Applied(); index > 0 && !known {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, datadir.IdentityFile)}
-	}
 	err = n.changeIdentity(func(id *datadir.Identity) {
 		id.Node = n.cfg.NodeID
 		noteListened(id, &given)
@@ -199,7 +195,10 @@ func (n *Node) open() error {
 	if failed := n.failed.Load(); failed != nil {
 		return failed
 	}
-	return nil
+	if !known {
+		return nil // nothing is this node's leftover: the state directory may be a link to another's
+	}
+	return n.removeLeftovers()
 }
 
 func (n *Node) apiConfig() api.Config {

@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
 // restore installs a snapshot from the leader.
@@ -77,40 +75,17 @@ func (n *Node) checkNoLaterMembers(index, last uint64) error {
 // applied since.
 func (n *Node) reconcile() error {
 	index, term := n.replica.Machine().Applied()
-	first, err := n.logs.FirstIndex()
-	if err != nil {
-		return err
-	}
-	if first > index+1 {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the log in %s starts at %d, but the state ends at %d: the state was removed or restored from elsewhere; "+
-				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, first, index)}
-	}
 	if index == 0 {
 		return nil
-	}
-	if term, err := n.stable.GetUint64([]byte(logstore.TermKey)); logstore.IsNotFound(err) || err == nil && term == 0 {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s is at index %d, but the node's votes are missing, so it could vote twice; empty the data "+
-				"directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
-	} else if err != nil {
-		return err
 	}
 	agrees, err := n.logAgrees(index, term)
 	if err != nil || agrees {
 		return err
 	}
-	if first == 0 {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s is at index %d, but the log is missing, including entries that this node acknowledged; "+
-				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
-	}
 	if state, err := n.replica.Current(); err != nil {
 		return err
 	} else if state.Installed != index {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s has applied entry %d of term %d, which is missing from the log: the log has lost entries "+
-				"that this node acknowledged; empty the data directory and restart the node to rejoin the cluster", n.cfg.DataDir, index, term)}
+		return n.lostEntry(index)
 	}
 	n.logger.Warn("discarding the log, which lacks the state's last entry: a snapshot was installed just before the node stopped",
 		"index", index, "term", term)

@@ -94,14 +94,25 @@ func TestRun_DoesNotStartWithIncompleteData(t *testing.T) {
 			first, _ := n.log.FirstIndex()
 			n.log.DeleteRange(first, first+2)
 		}, "but the state ends at 0"},
+		{"the log is gone before the first flush", func(n *testNode) {
+			n.disk.RemoveAll("/data/state")
+			n.log = raft.NewInmemStore()
+		}, "log is missing"},
+		{"the log is gone before anything was applied", func(n *testNode) {
+			n.disk.RemoveAll("/data/state")
+			n.log = raft.NewInmemStore()
+			datadir.WriteIdentity(n.disk, "/data", datadir.Identity{Node: "n1"})
+		}, "log is missing"},
+		{"the votes are gone before the first flush", func(n *testNode) {
+			n.disk.RemoveAll("/data/state")
+			n.vote = raft.NewInmemStore()
+		}, "votes are missing"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				test.lose(w.runOnce("n1"))
-				n := w.start("n1")
-				err := <-n.run
-				n.run = nil
+				_, err := w.open("n1")
 				var exit *ExitError
 				if !errors.As(err, &exit) || exit.Code != ExitCorruption || !strings.Contains(exit.Reason, test.want) {
 					t.Errorf("error %v, want %q", err, test.want)

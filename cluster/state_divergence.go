@@ -28,7 +28,7 @@ func (n *Node) divergence() string {
 		return ""
 	}
 	return fmt.Sprintf("the state of node %s differs from the majority's at log index %d. To replace it, stop the node, "+
-		"move %s aside (keep it for a bug report), and start the node again with the same command",
+		"move %s aside (keep it for a bug report), and start the node again with --peers or --join",
 		n.cfg.NodeID, index, n.cfg.DataDir)
 }
 

@@ -55,8 +55,8 @@ func (n *Node) confirmIncidents(own []fsm.Incident, alive func()) error {
 		return nil
 	case poll.refuted:
 		n.fail(ExitCorruption, fmt.Sprintf("log entry %d caused an internal error on this node that a majority (%s) did not have, "+
-			"so its state is damaged or its binary has a bug of its own. The entry was not applied. Move %s aside (keep it for a "+
-			"bug report), and start the node again with the same command", index, strings.Join(poll.different, ", "), n.cfg.DataDir))
+			"so its state is damaged or its binary has a bug of its own. The entry was not applied",
+			index, strings.Join(poll.different, ", ")))
 		return context.Canceled
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -44,7 +44,9 @@ func freeSpace(s *apiv1.ClusterStatusResponse) string {
 }
 
 // rejoin is the procedure by which a node gets the leader's state on an empty disk.
-const rejoin = "while the other nodes are healthy, stop it, empty its data directory and start it with its usual command"
+// A leader that the others keep without the node proves that they have every committed entry.
+const rejoin = "stop it and, only if the others still have a leader, empty its data directory and start it " +
+	"with --peers or --join"
 
 // stalledAfter is how long a member may lag without applying an entry.
 const stalledAfter = 30 * time.Second

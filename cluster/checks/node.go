@@ -37,7 +37,8 @@ func stateHashes(s *apiv1.ClusterStatusResponse) []Check {
 	switch {
 	case s.GetDivergedIndex() != 0:
 		return []Check{{about, Fail, title, fmt.Sprintf("differs from the majority's at log index %d", s.GetDivergedIndex()),
-			"stop the node, move its data directory aside (keep it for a bug report), and start it with the same command"}}
+			"stop the node, move its data directory aside (keep it for a bug report), and start it with " +
+				"--peers or --join"}}
 	case s.GetDisputedIndex() != 0:
 		return []Check{{about, Fail, title, fmt.Sprintf("differs from another voter's at log index %d, and no majority agrees", s.GetDisputedIndex()),
 			"start any voter that is down; see docs/alerts.md#fanfoldstatemismatch"}}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -97,24 +96,10 @@ func (d *StateDir) CheckUnclaimed() (used bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	numbers, err := d.numbers()
-	if err != nil {
-		return false, err
+	// CURRENT is written before the first state, so a store without it is somebody else's.
+	states, err := d.States()
+	if len(states) > 0 {
+		return false, &ForeignError{Path: d.Join(stateName(states[0]))}
 	}
-	// CURRENT is written before the first state, so a store without it is somebody else's. A node
-	// counts from 1, and does not get as far as a name such as 202401.
-	for _, number := range numbers {
-		name := stateName(number)
-		if !strings.HasPrefix(name, "0") {
-			break
-		}
-		kind, err := d.kindOf(number)
-		if err != nil {
-			return false, err
-		}
-		if kind == holdsState {
-			return false, &ForeignError{Path: d.Join(name)}
-		}
-	}
-	return false, nil
+	return false, err
 }

@@ -63,10 +63,32 @@ func OpenStateDir(fs vfs.FS, path string) (*StateDir, error) {
 	if current.Number != 0 {
 		return d, nil
 	}
-	if current.Number, err = d.firstNumber(); err != nil {
+	if current, err = d.Locate(); err != nil {
 		return nil, err
 	}
 	return d, d.SetCurrent(current)
+}
+
+// Locate returns the state that OpenStateDir selects, and changes nothing. If CURRENT was lost,
+// that is the only existing state. With several, it returns durable.ErrCorrupt, because those that
+// are not selected would be deleted as leftovers.
+func (d *StateDir) Locate() (Current, error) {
+	current, err := d.Current()
+	if err != nil || current.Number != 0 {
+		return current, err
+	}
+	states, err := d.States()
+	switch {
+	case err != nil:
+		return Current{}, err
+	case len(states) > 1:
+		return Current{}, fmt.Errorf("cluster: %s: %w", d.Path,
+			durable.Corruptf("it has %d states, but %s is missing", len(states), CurrentFile))
+	case len(states) == 1:
+		return Current{Number: states[0]}, nil
+	}
+	current.Number, err = d.firstNumber()
+	return current, err
 }
 
 // Join returns the path of a file in the directory.

@@ -108,8 +108,39 @@ func (d *StateDir) numbers() ([]uint64, error) {
 	return numbers, nil
 }
 
-// firstNumber returns the number of the first state, which skips the user's directories. It can be
-// that of an existing state, if CURRENT was lost.
+// States returns, in ascending order, the numbers of the whole or partial states that a node may
+// have written. A node counts from 1, and does not get as far as a name such as 202401.
+func (d *StateDir) States() (states []uint64, err error) {
+	numbers, err := d.numbers()
+	if err != nil {
+		return nil, err
+	}
+	for _, number := range numbers {
+		if !strings.HasPrefix(stateName(number), "0") {
+			break
+		}
+		kind, err := d.kindOf(number)
+		if err != nil {
+			return nil, err
+		}
+		if kind == holdsState {
+			states = append(states, number)
+		}
+	}
+	return states, nil
+}
+
+// HasTables reports whether a state has any data on disk.
+func (d *StateDir) HasTables(state Current) (bool, error) {
+	names, err := d.FS.List(d.Join(state.Name()))
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	isTable := func(name string) bool { return strings.HasSuffix(name, ".sst") && storeFile.MatchString(name) }
+	return slices.ContainsFunc(names, isTable), err
+}
+
+// firstNumber returns the number of the first state, which skips the user's directories.
 func (d *StateDir) firstNumber() (uint64, error) {
 	for number := uint64(1); ; number++ {
 		if kind, err := d.kindOf(number); err != nil || kind != holdsOther {

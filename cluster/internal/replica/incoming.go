@@ -79,8 +79,9 @@ func (k *sink) report(err error) error {
 	switch r := k.store.replica; {
 	case errors.Is(err, syscall.ENOSPC):
 		r.SnapshotTooLarge.Store(true)
-		r.logger.Error("snapshot rejected: the disk has no room for the leader's state beside this node's own. Make room, or stop "+
-			"this node, empty its data directory and start it with its usual command", "error", err)
+		r.logger.Error("snapshot rejected: the disk has no room for the leader's state beside this node's own. Make "+
+			"room, or stop this node and, only if the others still have a leader, empty its data directory and "+
+			"start it with --peers or --join", "error", err)
 	case err != nil:
 		r.logger.Error("snapshot rejected", "error", err)
 	}
