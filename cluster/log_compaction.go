@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,6 +13,36 @@ const unlimitedTrailingLogs = 1 << 30
 
 const compactionRetry = 250 * time.Millisecond
 
+// compactAtStart counts the existing log, and compacts it if that is due. Raft counts entries only
+// from the last flush, so a node that restarts often would never reach a limit. This runs before
+// Raft starts, so that even a process that lives for a moment does it.
+func (i *instance) compactAtStart() error {
+	n := i.node
+	first, err := n.logs.FirstIndex()
+	if err != nil {
+		return err
+	}
+	last, err := n.logs.LastIndex()
+	if err != nil {
+		return err
+	}
+	trailing := min(n.cfg.TrailingLogs, last-first+1)
+	tooMany := last-first+1-trailing >= n.cfg.SnapshotThreshold
+	counted := first
+	if tooMany {
+		counted = last + 1 - trailing
+	}
+	if n.logs.Size.CountExisting(n.timedLog.LogStore, counted, last) {
+		trailing = min(trailing, n.logs.Size.Trailing())
+	} else if !tooMany {
+		return nil
+	}
+	if last-trailing > n.replica.Machine().Flushed().Index { // the log keeps what is not flushed
+		i.overdue = last - trailing
+	}
+	return n.logs.DeleteRange(first, last-trailing)
+}
+
 // compactLog flushes the state and compacts the log whenever the log has grown by its size limit,
 // until ctx is done.
 func (i *instance) compactLog(ctx context.Context) {
@@ -19,13 +50,17 @@ func (i *instance) compactLog(ctx context.Context) {
 	// Entries that a follower held back must go when it has them, even if the log has stopped
 	// growing, since their space may be the reason for that.
 	var retry <-chan time.Time
-	var wanted uint64 // the first index that the last compaction meant to keep
+	wanted := i.overdue // the first index that the last compaction meant to keep
+	if wanted > 0 {
+		retry = time.After(compactionRetry)
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-retry:
-			if needed, ok := i.neededByFollowers(); ok && needed < wanted {
+			applied, _ := i.node.replica.Machine().Applied()
+			if needed, ok := i.neededByFollowers(); ok && needed < wanted || applied < wanted {
 				retry = time.After(compactionRetry)
 				continue
 			}
@@ -37,7 +72,10 @@ func (i *instance) compactLog(ctx context.Context) {
 			retry = time.After(compactionRetry)
 		}
 		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
-		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
+		err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() })
+		if errors.Is(err, raft.ErrNothingNewToSnapshot) { // nothing was applied since the start
+			retry = time.After(compactionRetry)
+		} else if err != nil {
 			i.node.logger.Warn("cannot compact the log by size; will retry when it has grown further", "error", err)
 		}
 		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })

@@ -36,6 +36,7 @@ type instance struct {
 	transport raft.Transport
 	gate      transport.HeartbeatGate
 	followers *raftadapter.Reachability
+	overdue   uint64 // the index up to which compactAtStart has left the compaction to compactLog, or 0
 
 	conflict chan struct{} // signaled when Raft must restart
 	down     chan struct{} // closed when the shutdown has begun
@@ -85,11 +86,6 @@ func (i *instance) start() error {
 	if err != nil {
 		return err
 	}
-	if who := n.currentIdentity(); !exists && who.Cluster != "" && !who.Joining {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"node %s was a member of cluster %s, but its log and votes in %s are missing; empty the data directory, "+
-				"remove the node from the cluster and add it under a new ID", who.Node, who.Cluster, n.cfg.DataDir)}
-	}
 	if initial := n.bootstrapConfiguration(i.transport.LocalAddr()); !exists && initial != nil {
 		if err := n.bootstrapRaft(conf, i.snapshots, i.transport, *initial); err != nil {
 			return err
@@ -97,6 +93,9 @@ func (i *instance) start() error {
 	}
 	if n.logs.Size == nil && n.cfg.TrailingLogs < unlimitedTrailingLogs {
 		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
+		if err := i.compactAtStart(); err != nil {
+			return err
+		}
 	}
 	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.adaptElectionTimeout}))
 	logs := logstore.SnapshotLog{LogStore: i.store, Flushed: func() (index, term uint64) {

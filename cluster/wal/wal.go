@@ -136,6 +136,17 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
+// EntrySize returns the size in bytes of an entry's data and extensions without reading it, or 0
+// for an index outside the log.
+func (l *Log) EntrySize(index uint64) int {
+	l.read.RLock()
+	defer l.read.RUnlock()
+	if index < l.first || index-l.first >= uint64(len(l.locations)) {
+		return 0
+	}
+	return int(l.locations[index-l.first].size) - headerBytes
+}
+
 // StoreLog appends one entry.
 func (l *Log) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 

@@ -25,6 +25,9 @@ func openBoltLogs(dir string) (Stores, error) {
 	if err := errors.Join(checkBolt(filepath.Join(dir, logFile), checkLogKey), checkBolt(filepath.Join(dir, StableFile), checkStableKey)); err != nil {
 		return Stores{}, err
 	}
+	if err := shrinkBolt(filepath.Join(dir, logFile), 2*int64(SizeLimit(vfs.Default, dir))); err != nil {
+		return Stores{}, err
+	}
 	log, err := openBolt(filepath.Join(dir, logFile), logMmapBytes, false)
 	if err != nil {
 		return Stores{}, err

@@ -1,11 +1,14 @@
 package logstore
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/wal"
 )
 
 // DefaultSizeLimit is the size limit of the log on a large disk.
@@ -23,8 +26,7 @@ func SizeLimit(fs vfs.FS, dir string) uint64 {
 // SizeTracker limits the log by size. Raft counts only entries, and 20,480 of them may take 2 MB or
 // 5 GB.
 //
-// At the limit, the node flushes its state and compacts the log to half of the limit. Entries from
-// before the process started are not counted; the first compaction removes them.
+// At the limit, the node flushes its state and compacts the log to half of the limit.
 type SizeTracker struct {
 	limit    uint64
 	full     chan struct{} // capacity 1
@@ -39,6 +41,32 @@ type SizeTracker struct {
 // NewSizeTracker tracks a log with the given size limit in bytes.
 func NewSizeTracker(limit uint64) *SizeTracker {
 	return &SizeTracker{limit: limit, full: make(chan struct{}, 1)}
+}
+
+// CountExisting counts the entries from first to last, which earlier processes have stored, and
+// reports whether they reach the limit. It must be called before the first append. It stops at the
+// limit, because the next compaction removes all older entries whatever their size.
+func (b *SizeTracker) CountExisting(log raft.LogStore, first, last uint64) (full bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for index := last; index >= max(first, 1) && b.total < b.limit; index-- {
+		size := entrySize(log, index)
+		b.first = index
+		b.sizes = append(b.sizes, uint32(size))
+		b.total += uint64(size)
+	}
+	slices.Reverse(b.sizes)
+	return b.total >= b.limit
+}
+
+func entrySize(log raft.LogStore, index uint64) int {
+	if indexed, ok := log.(*wal.Log); ok {
+		return indexed.EntrySize(index)
+	}
+	var entry raft.Log
+	// A damaged entry stops the node only if Raft needs it.
+	_ = catchFaults(func() error { return log.GetLog(index, &entry) })
+	return len(entry.Data)
 }
 
 // Full receives a value when the log should be compacted.
