@@ -121,13 +121,16 @@ func walk(ctx context.Context, log raft.LogStore, visit func(LogRecord) error) e
 		if err := log.GetLog(index, &entry); err != nil {
 			return fmt.Errorf("cluster: log entry %d: %w", index, err)
 		}
-		err := visit(LogRecord{
-			Index: entry.Index, Term: entry.Term, AppendedAt: entry.AppendedAt, Data: entry.Data,
-			Command: entry.Type == raft.LogCommand, Configuration: entry.Type == raft.LogConfiguration,
-		})
-		if err = errors.Join(err, ctx.Err()); err != nil {
+		if err := errors.Join(visit(recordOf(&entry)), ctx.Err()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func recordOf(entry *raft.Log) LogRecord {
+	return LogRecord{
+		Index: entry.Index, Term: entry.Term, AppendedAt: entry.AppendedAt, Data: entry.Data,
+		Command: entry.Type == raft.LogCommand, Configuration: entry.Type == raft.LogConfiguration,
+	}
 }

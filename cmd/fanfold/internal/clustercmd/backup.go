@@ -30,6 +30,7 @@ type backupFlags struct {
 	keyFile, files, disk string
 	keep                 int
 	follow               bool
+	allowIncomplete      bool
 	every                time.Duration
 }
 
@@ -49,7 +50,9 @@ s3://BUCKET/PREFIX/ works as a directory. Credentials come from the standard AWS
 profile or role), and AWS_ENDPOINT_URL selects a compatible server.
 
 With --data, the backup is taken from a stopped node's data directory, including its whole log.
-Use this to recover when a majority of the nodes have lost their disks.`,
+Use this to recover when a majority of the nodes have lost their disks, or a single node's
+directory is damaged. If a part of the data is lost, the command fails with exit code 75, unless
+--allow-incomplete asks for what is left.`,
 		Example: cli.Examples(
 			"fanfold backup fanfold.backup",
 			"fanfold backup /backups/ --follow --keep 48 --key-file /etc/fanfold/backup.key",
@@ -69,6 +72,10 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 			switch {
 			case f.follow && f.disk != "":
 				return exit.Usagef("--follow requires a running cluster and cannot be used with --data")
+			case f.allowIncomplete && (f.disk == "" || name == ""):
+				// In a directory, it would be restored in place of better backups, and displace
+				// them.
+				return exit.Usagef("--allow-incomplete requires --data, and a file as the destination")
 			case f.follow && f.keep == 0:
 				return exit.Usagef("--follow takes a full backup every %v: set --keep to limit how many are retained",
 					f.every)
@@ -89,6 +96,8 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.keyFile, "key-file", "", "encrypt the backup with the key in this file")
 	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
+	flags.BoolVar(&f.allowIncomplete, "allow-incomplete", false,
+		"with --data, back up what is intact even if later writes are lost")
 	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
 	userinput.PositiveDurationVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h",
@@ -105,7 +114,7 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name str
 		if err := checkBackupTarget(ctx, to, name, f.keyFile, ""); err != nil {
 			return err
 		}
-		written, from, err = backupOfDisk(ctx, a, f.disk, to, name)
+		written, from, err = backupOfDisk(ctx, a, to, name, f)
 		if err == nil {
 			err = to.CopyFiles(ctx)
 		}
@@ -155,7 +164,7 @@ func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vau
 }
 
 func backupOfDisk(
-	ctx context.Context, a *cli.App, data string, to *backupstore.Vault, name string,
+	ctx context.Context, a *cli.App, to *backupstore.Vault, name string, f backupFlags,
 ) (written backupstore.Backup, from string, err error) {
 	// Create the scratch directory next to the backup, where there is room. For a bucket, to.Dir is
 	// "", which selects the temporary directory.
@@ -169,17 +178,25 @@ func backupOfDisk(
 		return written, "", err
 	}
 	var w fsm.Witness
-	written, err = to.WriteBackup(ctx, name, backup.Header{Node: data, Taken: time.Now().UTC()},
-		func(to io.Writer) (err error) {
-			w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
+	written, err = to.WriteBackup(ctx, name, backup.Header{Node: f.disk, Taken: time.Now().UTC()},
+		func(file io.Writer) (err error) {
+			w, err = cluster.SnapshotOfDisk(ctx, f.disk, scratch, logger, file)
+			if f.allowIncomplete && errors.Is(err, cluster.ErrIncomplete) {
+				to.Note("warning: %v", err)
+				return nil
+			}
 			return err
 		})
+	if errors.Is(err, cluster.ErrIncomplete) {
+		return written, "", exit.With(exit.Corruption, "unless another disk or a backup has more, add "+
+			"--allow-incomplete to save the state up to that entry; later writes are lost", err)
+	}
 	if errors.Is(err, cluster.ErrInUse) {
 		return written, "", exit.With(exit.Conflict,
 			"stop that node permanently, or omit --data to back up the running cluster", err)
 	}
 	from = fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
-		"writes that reached only the lost disks are not included", data, w.Index, w.Term)
+		"writes that reached only the lost disks are not included", f.disk, w.Index, w.Term)
 	return written, from, cli.NodeError(err)
 }
 
