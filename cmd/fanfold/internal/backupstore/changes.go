@@ -58,8 +58,11 @@ func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.C
 }
 
 // readChanges reads and validates a whole segment, so that no entry of a damaged one is applied.
-func (v *Vault) readChanges(ctx context.Context, p segment, base backup.Header) (all []backup.Change, err error) {
+func (v *Vault) readChanges(
+	ctx context.Context, p segment, base backup.Header,
+) (all []backup.Change, written time.Time, err error) {
 	err = v.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
+		written = h.Taken
 		if h.Cluster != p.cluster || base.Salt != nil && h.Salt == nil {
 			return fmt.Errorf("%w (it is from another cluster, or is not encrypted like the backup)", backup.ErrDamaged)
 		}
@@ -68,7 +71,7 @@ func (v *Vault) readChanges(ctx context.Context, p segment, base backup.Header) 
 		}
 		return err
 	})
-	return all, err
+	return all, written, err
 }
 
 // Replay applies the log entries that follow the backup base to m, up to the given time, or all of
@@ -86,12 +89,18 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 		if p.last <= at {
 			continue
 		}
-		all, err := v.readChanges(ctx, p, base)
+		all, written, err := v.readChanges(ctx, p, base)
 		if err != nil && !corrupt(err) { // the segment may be intact, so do not advise skipping it
 			return reached, err
 		}
 		if p.first > at+1 {
 			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, v.Path(changesDir))
+		}
+		// A segment can be older than the backup and still continue it, if that is of a lagging
+		// node.
+		if err == nil && written.Before(base.Taken) && !sameHistory(m, all) {
+			err = fmt.Errorf("the changes in %s do not continue this backup: the nodes' disks were rolled back "+
+				"before it was taken", v.Path(p.name()))
 		}
 		switch {
 		case ctx.Err() != nil:

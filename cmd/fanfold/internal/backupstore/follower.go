@@ -48,6 +48,9 @@ type Follower struct {
 	retryAt  time.Time
 	seen     bool          // a node has said which cluster it belongs to
 	changed  chan struct{} // signals copyFiles that the log has advanced
+
+	last    backup.Change // the last entry of the segments, without its data
+	checked bool          // checkHistory has passed, and the cluster has responded ever since
 }
 
 // backupResult is the outcome of a full backup.
@@ -162,13 +165,29 @@ func (f *Follower) resume(ctx context.Context, cluster string) error {
 	f.base = backupResult{Backup: base}
 	f.owner, f.cluster = owner, owner
 	f.from, f.at = base.Index, base.Index
+	var newest segment
 	for _, p := range segments {
-		if p.first <= f.at+1 {
-			f.at = max(f.at, p.last)
+		if p.first <= f.at+1 && p.last >= f.at {
+			f.at = p.last
+			newest = p
+		}
+	}
+	if newest.last > 0 {
+		changes, _, err := f.Vault.readChanges(ctx, newest, base.Header)
+		if transient(err) {
+			return err
+		}
+		if err == nil { // a restore reports an unreadable segment
+			f.setLast(changes)
 		}
 	}
 	f.Vault.Note("resuming after %s and its changes up to entry %d", f.Vault.Path(base.Name), f.at)
 	return nil
+}
+
+func (f *Follower) setLast(changes []backup.Change) {
+	f.last = changes[len(changes)-1]
+	f.last.Data = nil
 }
 
 // resumable returns the cluster's newest backup, or the zero Backup if a new one is needed.
@@ -228,6 +247,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 		now, _, err = f.From.Changes(ctx, "", 0, false)
 	}
 	if err != nil {
+		f.checked = false
 		return false, err
 	}
 	if !f.seen && f.owner != "" && now.Cluster != f.owner { // start had to guess the cluster
@@ -251,10 +271,17 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 	if now.Index < f.at {
+		f.checked = false
 		return false, f.confirmRollback(ctx)
 	}
 	if len(all) == 0 {
 		return false, nil
+	}
+	if !f.checked || all[0].Term != f.last.Term { // the nodes may have restarted
+		if err := f.checkHistory(ctx); err != nil {
+			return false, err
+		}
+		f.checked = true
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -263,29 +290,12 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	f.at, f.bytes = all[len(all)-1].Index, f.bytes+size
+	f.setLast(all)
 	select {
 	case f.changed <- struct{}{}:
 	default:
 	}
 	return f.at < now.Index, nil
-}
-
-// confirmRollback is called when the cluster's log is behind the repository. After its disks were
-// rolled back, its next entries reuse stored indexes, and a restore would join the two histories. A
-// single response does not prove that, because one node can be a moment behind another.
-func (f *Follower) confirmRollback(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(FollowEvery / 2):
-	}
-	now, _, err := f.From.Changes(ctx, "", 0, false)
-	if err != nil || now.Cluster != f.cluster || now.Index >= f.at {
-		return err
-	}
-	return exit.With(exit.Conflict, "restore from it if that was a mistake, and otherwise use a new backup directory",
-		fmt.Errorf("%s has the log of cluster %s up to entry %d, but the nodes are at entry %d: "+
-			"their disks were rolled back", f.Vault.Path(""), f.cluster, f.at, now.Index))
 }
 
 // takeBackup takes a full backup and then deletes old ones.
