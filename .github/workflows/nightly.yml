@@ -19,7 +19,7 @@ jobs:
       matrix:
         steps: # each line is a job
           - seeds
-          - newest
+          - newest dependencies
           - user
           - model
           - shortages
