@@ -179,8 +179,8 @@ func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID 
 }
 
 func (n *Node) foreignClusterError(id, clusterID string) error {
-	return refusal(fsm.CodeConflict, "node %s belongs to cluster %s, but this is cluster %s: restart it with an empty data directory and --join %s",
-		id, clusterID, n.ClusterID(), n.cfg.APIAdvertise)
+	return refusal(fsm.CodeConflict, "node %s belongs to cluster %s, but this is cluster %s: move its data directory "+
+		"aside, and restart it with --join %s", id, clusterID, n.ClusterID(), n.cfg.APIAdvertise)
 }
 
 // identifyNewNode asks a node that an operator wants to add for its identity, and returns its
