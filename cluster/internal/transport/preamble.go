@@ -67,7 +67,9 @@ func (c *inboundConn) readPreamble() error {
 	if err := c.admit(ctx); errors.Is(err, io.EOF) {
 		return io.EOF // only a check that the port is open
 	} else if err != nil {
-		return fmt.Errorf("cluster: Raft connection from %s rejected: %w", c.RemoteAddr(), err)
+		// Without the port, repeated attempts have one text, which is logged once a minute.
+		host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+		return fmt.Errorf("cluster: Raft connection from %s rejected: %w", host, err)
 	}
 	return c.Conn.SetReadDeadline(time.Time{})
 }

@@ -14,7 +14,7 @@ import (
 // cannot vote while it waits for a frozen sender. Here a call may take any time, and fails at either
 // end when its connection has moved nothing for CallTimeout.
 //
-// A sender cannot see all progress: megabytes may wait in socket buffers, and the receiver installs
+// A sender cannot see all progress: megabytes may wait in a proxy or at the receiver, which also installs
 // a snapshot before it responds. So a large request gets a grace period, for as long as the peer
 // answers other calls, such as heartbeats.
 
@@ -45,8 +45,9 @@ type watchedConn struct {
 	heard   atomic.Bool  // bytes have arrived since the last check
 	cutOff  atomic.Bool
 
-	idle  time.Duration // since moved was last set; only closeSilent uses it
-	quiet time.Duration // since heard was last set; likewise
+	idle   time.Duration // since moved was last set; only closeSilent uses it
+	quiet  time.Duration // since heard was last set; likewise
+	queued int           // bytes in the socket's send buffer at the last check; likewise
 }
 
 func (c *watchedConn) Read(p []byte) (int, error) {
@@ -124,9 +125,11 @@ func (l *StreamLayer) closeSilent() {
 		// Read waiting first: a call that begins in between then counts as progress.
 		waiting := c.waiting.Load()
 		c.idle += silenceCheck
-		if c.moved.Swap(false) {
+		queued := unacknowledged(c.socket) // on a slow link, a write blocks for long while these drain
+		if c.moved.Swap(false) || queued != c.queued {
 			c.idle = 0
 		}
+		c.queued = queued
 		c.quiet += silenceCheck
 		if c.heard.Swap(false) {
 			c.quiet = 0
