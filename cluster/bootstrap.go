@@ -250,8 +250,9 @@ func (i *instance) initClusterID(ctx context.Context) error {
 	if n.replica.Machine().ClusterID() != "" {
 		return nil
 	}
-	if err := n.awaitUnclaimed(ctx); err != nil {
-		return err
+	if n.claimedBy() != "" { // a second cluster would accept jobs, and require no token
+		<-ctx.Done()
+		return ctx.Err()
 	}
 	var id [transport.ClusterIDLen / 2]byte
 	rand.Read(id[:])

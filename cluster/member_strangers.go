@@ -78,16 +78,20 @@ func (i *instance) isSoleMember() bool {
 // address, and its members have not changed since.
 func (i *instance) bootstrappedAlone() bool {
 	index, _ := i.node.Machine().Configuration()
-	deliberate := len(i.node.cfg.Peers) == 1
+	// Listing only itself protects a node from strangers once it has a cluster. Before that, it is as likely
+	// to have lost its disk as one without a list.
+	deliberate := len(i.node.cfg.Peers) == 1 && i.node.ClusterID() != ""
 	return index <= bootstrapIndex && !deliberate && i.isSoleMember()
 }
 
 // claimedBy returns the ID of the cluster that calls this node as a member although it has bootstrapped
-// its own, or "".
+// its own, or "". A node that has never served stays claimed: the calls also end when an operator removes
+// it, while clients still have its address.
 func (n *Node) claimedBy() string {
+	hasServed := n.clusterIDSaved.Load()
 	n.strangers.mu.Lock()
 	defer n.strangers.mu.Unlock()
-	if time.Since(n.strangers.claimedAt) > claimTTL {
+	if hasServed && time.Since(n.strangers.claimedAt) > claimTTL {
 		return ""
 	}
 	return n.strangers.claimant
@@ -96,18 +100,7 @@ func (n *Node) claimedBy() string {
 func (n *Node) claimMessage(cluster string) string {
 	return fmt.Sprintf("cluster %s calls node %s as a member, but the node has started a cluster of its own. If it "+
 		"has lost its disk, stop it, move %s aside, and start it with --join and a member's address. Otherwise, "+
-		"remove its address from that cluster", cluster, n.cfg.NodeID, n.cfg.DataDir)
-}
-
-// awaitUnclaimed keeps a node that is claimed early enough from becoming a second cluster at all, which
-// would accept jobs and require no token.
-func (n *Node) awaitUnclaimed(ctx context.Context) error {
-	for n.claimedBy() != "" {
-		if !sleep(ctx.Done(), membershipPollInterval) {
-			return ctx.Err()
-		}
-	}
-	return nil
+		"remove its address from that cluster, and restart it", cluster, n.cfg.NodeID, n.cfg.DataDir)
 }
 
 // warnOfStranger reports a node of another cluster at an address where one of this cluster is expected.

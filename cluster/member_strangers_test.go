@@ -3,6 +3,7 @@ package cluster
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -59,15 +60,21 @@ func TestStrangers_TheFirstNodeIsUnreadyAndTheMembersKeepRunning(t *testing.T) {
 func TestStrangers_AFirstNodeThatIsCalledAtOnceNeitherVotesNorServes(t *testing.T) {
 	inWiredWorlds(t, nil, func(t *testing.T, w *wiredWorld) {
 		cluster, job := w.growAndLoseFirstDisk()
-		stray := w.start("n1")
-		w.keepRunning("n1", "n2", "n3")
-		if _, serves := stray.Leading(); serves || stray.ClusterID() != "" || !strings.Contains(stray.Unready(), cluster) {
-			t.Errorf("it serves: %t, in cluster %q; unready: %q", serves, stray.ClusterID(), stray.Unready())
+		for _, peers := range [][]Peer{nil, {w.peer("n1")}} {
+			stray := w.start("n1", func(c *Config) { c.Peers = peers })
+			w.keepRunning("n1", "n2", "n3")
+			w.network.Cut("n1", "n2") // the end of the calls must not release it
+			w.network.Cut("n1", "n3")
+			time.Sleep(claimTTL + 2*membershipPollInterval)
+			if _, serves := stray.Leading(); serves || stray.ClusterID() != "" || !strings.Contains(stray.Unready(), cluster) {
+				t.Errorf("with peers %v, it serves: %t, in cluster %q; unready: %q", peers, serves, stray.ClusterID(), stray.Unready())
+			}
+			w.network.Heal()
+			w.stop("n1")
+			delete(w.nodes, "n1")
 		}
 
 		// Its advice works.
-		w.stop("n1")
-		delete(w.nodes, "n1")
 		w.join("n1", "n2")
 		if !w.hasJob("n1", job) {
 			t.Error("the job is missing")

@@ -25,7 +25,7 @@ func (i *instance) admitCandidate(rpc raft.RPC) {
 
 // candidateID returns the ID under which Raft sees a candidate whose log ends at an index and term.
 func (i *instance) candidateID(id []byte, index, term uint64) []byte {
-	if !i.started.Load() {
+	if !i.started.Load() || i.node.ClusterID() == "" { // a node without a cluster has not been away
 		return id
 	}
 	servers := i.raft.GetConfiguration().Configuration().Servers
