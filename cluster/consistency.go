@@ -68,7 +68,7 @@ func (n *Node) checkConsistent(index, installed uint64) error {
 	case empty && wasMember, last == 0 && index != installed:
 		return n.corruptf("the state is at index %d, but the log is missing, including entries that this node "+
 			"acknowledged", index)
-	case last < index && index != installed:
+	case (last < index || first > index) && index != installed:
 		return n.lostEntry(index)
 	}
 	return nil

@@ -155,6 +155,11 @@ func TestDamage_AStartDeletesNothingAndABackupSavesWhatIsIntact(t *testing.T) {
 		{name: "the identity", damage: func(d damagedDir) { d.flip("node.json", 40) }, saved: 10},
 		{name: "no manifest marker", damage: func(d damagedDir) { d.remove("state/*/marker.manifest*") }, saved: 10},
 		{name: "no markers", damage: func(d damagedDir) { d.remove("state/*/marker*") }, saved: 10},
+		{name: "the options", saved: 10, damage: func(d damagedDir) {
+			for _, path := range d.find("state/*/OPTIONS-*") {
+				d.must(os.WriteFile(path, []byte("junk\n"), 0o600))
+			}
+		}},
 		{name: "CURRENT", damage: func(d damagedDir) { d.flip("state/CURRENT", 7) }, saved: 10},
 		{name: "no CURRENT", mayOpen: true, saved: 10, damage: func(d damagedDir) {
 			d.copy("state/000001", "state/000002")

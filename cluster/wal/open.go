@@ -52,6 +52,9 @@ func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
 	if err := l.resyncTail(); err != nil {
 		return l, err
 	}
+	if l.mark.last == (position{}) { // a node takes a mark that never reached the disk for a lost one
+		return l, errors.Join(l.mark.set(l.end()), l.mark.sync())
+	}
 	return l, l.mark.set(l.end())
 }
 

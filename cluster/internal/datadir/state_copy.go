@@ -25,6 +25,12 @@ func (d *StateDir) CopyState(state Current, to string) error {
 	}
 	var newest uint64
 	for _, name := range names {
+		// Pebble rejects a damaged file of options, although it needs none.
+		if strings.HasPrefix(name, "OPTIONS-") {
+			if err := os.RemoveAll(filepath.Join(to, name)); err != nil {
+				return err
+			}
+		}
 		var number uint64
 		if _, err := fmt.Sscanf(name, "MANIFEST-%d", &number); err == nil && storeFile.MatchString(name) {
 			newest = max(newest, number)

@@ -32,6 +32,30 @@ func checkLogNotLost(dir string, kind Kind) error {
 	return fmt.Errorf("cluster: %s: %w", dir, durable.Corruptf("it has the node's votes, but the log is missing"))
 }
 
+// The sync mark of package wal says where the log must end. Its file has this size before the first term is
+// stored, and keeps it even if a power failure tears its content.
+const (
+	markFile  = "synced"
+	markBytes = 24
+)
+
+// checkMarkNotLost returns durable.ErrCorrupt if dir has votes and a WAL without its sync mark. Whatever has
+// taken that file, such as an interrupted copy, may have taken the end of the log too.
+func checkMarkNotLost(dir string) error {
+	if isWAL, err := exists(filepath.Join(dir, logDir)); err != nil || !isWAL {
+		return err
+	}
+	path := filepath.Join(dir, logDir, markFile)
+	info, err := os.Stat(path)
+	if err == nil && info.Size() >= markBytes || err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if voted, err := HasVotes(dir); err != nil || !voted {
+		return err
+	}
+	return fmt.Errorf("cluster: %s: %w", path, durable.Corruptf("it is missing or cut short, so the log may be too"))
+}
+
 func hasLogFiles(dir string, kind Kind) (bool, error) {
 	if kind == Bolt {
 		return exists(filepath.Join(dir, logFile))

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOpen_DoesNotReplaceALostLog(t *testing.T) {
-	for lost, kind := range map[string]Kind{"log": WAL, "log/*": WAL, "log.db": Bolt} {
+	for lost, kind := range map[string]Kind{"log": WAL, "log/*": WAL, "log/synced": WAL, "log.db": Bolt} {
 		dir := t.TempDir()
 		for _, voted := range []bool{false, true} { // a first start can crash before it has a log
 			stores, err := Open(dir, kind, vfs.Default, wal.Options{})
@@ -30,6 +30,13 @@ func TestOpen_DoesNotReplaceALostLog(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+		}
+		log, damage := Salvage(dir, 0)
+		if log != nil {
+			log.Close()
+		}
+		if damage == nil {
+			t.Errorf("without %s, the log counts as complete", lost)
 		}
 		for attempt := range 2 {
 			if _, err := Open(dir, kind, vfs.Default, wal.Options{}); !IsCorrupt(err) {

@@ -7,6 +7,7 @@
 package logstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -72,6 +73,9 @@ func Open(dir string, fallback Kind, fs vfs.FS, o wal.Options) (Stores, error) {
 		return Stores{}, err
 	}
 	if err := checkLogNotLost(dir, kind); err != nil {
+		return Stores{}, err
+	}
+	if err := checkMarkNotLost(dir); err != nil {
 		return Stores{}, err
 	}
 	if err := durable.MakeDir(vfs.Default, dir); err != nil {
@@ -144,12 +148,11 @@ func OpenReadOnly(dir string) (ReadOnlyLog, error) {
 func Salvage(dir string, after uint64) (log ReadOnlyLog, damage error) {
 	log, damage = OpenReadOnly(dir)
 	if errors.Is(damage, wal.ErrCorrupt) {
-		return wal.Salvage(vfs.Default, filepath.Join(dir, logDir), after)
-	}
-	if damage != nil {
+		log, damage = wal.Salvage(vfs.Default, filepath.Join(dir, logDir), after)
+	} else if damage != nil {
 		return nil, damage
 	}
-	return log, nil
+	return log, cmp.Or(damage, checkMarkNotLost(dir))
 }
 
 func exists(path string) (bool, error) {
