@@ -66,6 +66,24 @@ type Journal struct {
 	// Leftover is the number of entries after Count that a retry has cut off, and that are still to
 	// be deleted. They count in Bytes, QueuedBytes and Undoable until then.
 	Leftover uint64
+
+	// Begun is a step that has run since the last entry without failing for good or being recorded, and
+	// so may have had its effect. It is nil before meta.VersionBegunSteps; see BegunStep.
+	Begun *StepID
+}
+
+// StepID identifies a step of a function within a run.
+type StepID struct {
+	Name       string
+	Occurrence uint64
+}
+
+// BegunStep returns the step that must become the next entry, or nil if none is known to have begun.
+func (h *Journal) BegunStep() *StepID {
+	if h.Begun == nil && h.Failing != nil {
+		return &StepID{h.Failing.Name, h.Failing.Occurrence}
+	}
+	return h.Begun
 }
 
 // Hold says why a function waits for other code.
@@ -96,6 +114,11 @@ const (
 	journalHold
 	journalFailing
 	journalQueue
+)
+
+// From cluster version 8, a header may end with sections, each after its tag, in ascending order.
+const (
+	sectionBegun = 1
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -164,6 +187,11 @@ func (h *Journal) Encode() []byte {
 		e.Uint(h.CutCalls)
 		e.Uint(h.Leftover)
 	}
+	if x := h.Begun; x != nil {
+		e.Byte(sectionBegun)
+		e.Str(x.Name)
+		e.Uint(x.Occurrence)
+	}
 	return e
 }
 
@@ -187,6 +215,14 @@ func DecodeJournal(b []byte) *Journal {
 	}
 	if flags&journalQueue != 0 {
 		h.Queued, h.QueuedBytes, h.CutCalls, h.Leftover = d.Uints(), d.Uint(), d.Uint(), d.Uint()
+	}
+	for len(d.B) > 0 && !d.Bad {
+		switch d.Byte() {
+		case sectionBegun:
+			h.Begun = &StepID{Name: d.Str(), Occurrence: d.Uint()}
+		default:
+			d.Bad = true
+		}
 	}
 	d.End()
 	return h

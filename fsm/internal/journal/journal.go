@@ -76,6 +76,7 @@ func (f function) link(n uint64) record.TaskRef {
 func (f function) append(h *job.Journal, e *job.Entry) {
 	h.Count++
 	h.Failing = nil
+	h.Begun = nil
 	h.Bytes += e.Size()
 	payload.Claim(f.t.Core(), e.Value, f.j)
 	f.t.Charge(f.j, e.Size())

@@ -17,6 +17,7 @@ const (
 	Version5 = 5 // commit 6d46925
 	Version6 = 6 // commit ea29e96
 	Version7 = 7 // commit 7236bd8
+	Version8 = 8 // open: no release has it yet
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -107,11 +108,13 @@ const (
 	VersionAccounts  = Version7 // calls and replies are subject to quotas, and long journals are cut over several entries
 
 	VersionRaisedAttempts = Version7 // FailTask.max_attempts
+
+	VersionBegunSteps = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version7
+const Version = Version8
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {
