@@ -14,6 +14,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
+func init() { fullTier = true }
+
 // Many programs share three nodes and three workers. Faults strike when effects happen, which is
 // when the functions are busy.
 func TestDifferential_LeadersAndWorkersFail(t *testing.T) {
