@@ -181,7 +181,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 	cmds := make([]*fsmpb.Command, len(tasks))
 	for i, q := range tasks {
 		cmds[i] = &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{
-			SetPrefetch: &fsmpb.SetPrefetch{Session: s.Session(), Queue: q.Queue, Tasks: q.Tasks}}}
+			SetPrefetch: &fsmpb.SetPrefetch{Session: s.Session(), Queue: q.Queue, Tasks: q.Tasks, Slots: q.Slots}}}
 	}
 	r, err := newRequest(s.namespace(), cmds, noReply{})
 	if err != nil {
@@ -194,6 +194,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 type QueueTasks struct {
 	Queue string
 	Tasks uint32
+	Slots uint32 // if positive, the queue's slots are set instead; from fsm.VersionExtraSlots
 }
 
 // Goodbye closes the session. Its remaining tasks are requeued, which does not count as an attempt.

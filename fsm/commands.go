@@ -61,7 +61,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
 	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems).since(meta.VersionItems),
 	row(inOrder, (*fsmpb.Command).GetFailTask, journal.FailTask),
-	core(inOrder, (*fsmpb.Command).GetReleaseTask, worker.ReleaseTask),
+	row(inOrder, (*fsmpb.Command).GetReleaseTask, journal.ReleaseTask),
 	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
 	row(deferrable, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),

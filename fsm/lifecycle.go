@@ -243,6 +243,11 @@ func (features) JobGranted(t *kernel.Tx, j *job.Job) {
 	}
 }
 
+// PeekSignals returns the buffered signals that go with the grant of a function.
+func (features) PeekSignals(t *kernel.Tx, j *job.Job, limit int) []job.BufferedSignal {
+	return signals.In(t).Peek(j, limit)
+}
+
 // TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
 func (features) TaskDead(t *kernel.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	webhooks.In(t).TaskDead(j, ref, tk, e)

@@ -485,7 +485,10 @@ type (
 )
 
 const (
-	VersionFunctions = meta.VersionFunctions
+	VersionFunctions     = meta.VersionFunctions
+	VersionBegunSteps    = meta.VersionBegunSteps
+	VersionSignalBatches = meta.VersionSignalBatches
+	VersionExtraSlots    = meta.VersionExtraSlots
 
 	MaxJournalRecords = job.MaxWriteRecords
 	MaxAwaited        = job.MaxAwaited

@@ -220,6 +220,11 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	for _, q := range msg.GetPrefetch() {
 		prefetch = append(prefetch, engine.QueueTasks{Queue: q.GetQueue(), Tasks: q.GetSlots()})
 	}
+	for _, q := range msg.GetSlots() {
+		if q.GetSlots() > 0 && w.s.host.Machine().Version() >= fsm.VersionExtraSlots {
+			prefetch = append(prefetch, engine.QueueTasks{Queue: q.GetQueue(), Slots: q.GetSlots()})
+		}
+	}
 	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that free its slots
 		return err
 	}
@@ -262,6 +267,11 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leaving bool) error {
 	if len(reports) == 0 {
 		return nil
+	}
+	for _, r := range reports {
+		if r.GetBegun() != nil && w.s.host.Machine().Version() < fsm.VersionBegunSteps {
+			r.Begun = nil
+		}
 	}
 	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
 	for i, c := range cmds {

@@ -49,6 +49,7 @@ type features interface {
 	JobHeld(t *Tx, j *job.Job) bool
 	AtQuota(t *Tx, namespace string) bool
 	JobGranted(t *Tx, j *job.Job)
+	PeekSignals(t *Tx, j *job.Job, limit int) []job.BufferedSignal
 	TaskDead(t *Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error)
 	StepWaits(t *Tx, j *job.Job, i uint32)
 	WaitOver(t *Tx, j *job.Job, i uint32)
@@ -120,6 +121,10 @@ func (h featureHooks) AtQuota(_ *txn.Tx, namespace string) bool {
 }
 
 func (h featureHooks) JobGranted(_ *txn.Tx, j *job.Job) { h.m.features.JobGranted(h.m.featureTx, j) }
+
+func (h featureHooks) PeekSignals(_ *txn.Tx, j *job.Job, limit int) []job.BufferedSignal {
+	return h.m.features.PeekSignals(h.m.featureTx, j, limit)
+}
 
 func (h featureHooks) TaskDead(_ *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	h.m.features.TaskDead(h.m.featureTx, j, ref, tk, e)

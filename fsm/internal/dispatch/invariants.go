@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -117,9 +118,13 @@ func (d *Dispatcher) CheckSessions(inRanges func(*Session) map[uint32]uint32, ba
 		for _, n := range used { // Order-independent: only counts.
 			leases += int(n)
 		}
+		maxShared := s.Shared
+		if d.state.Version >= meta.VersionExtraSlots { // the slots may have been lowered
+			maxShared = MaxSlots
+		}
 		for _, g := range s.Slots {
 			badOwn := s.Shared == 0 && g.used > MaxSlots
-			badShared := s.Shared > 0 && (g.Prefetch > 0 || int(s.used) != len(s.leases) || s.used > s.Shared)
+			badShared := s.Shared > 0 && (g.Prefetch > 0 || int(s.used) != len(s.leases) || s.used > maxShared)
 			if used[g.Queue] != g.used || badOwn || badShared {
 				bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.used)
 			}

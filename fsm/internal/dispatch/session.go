@@ -258,6 +258,24 @@ func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
 	}
 }
 
+// SetSlots sets the slots of a group, or those that its session's queues share, as far as MaxSlots allows.
+// Lowering them revokes nothing.
+func (d *Dispatcher) SetSlots(g *SlotGroup, slots uint32) {
+	s := g.Session
+	var total uint32
+	d.work.Visits += len(s.Slots)
+	for _, other := range s.Slots {
+		total += other.Slots + other.Prefetch
+		d.Look(d.names.Queues[other.Queue])
+	}
+	if s.Shared > 0 {
+		s.Shared = min(slots, MaxSlots)
+	} else {
+		g.Slots = min(slots, g.Slots+MaxSlots-min(total, MaxSlots))
+	}
+	d.SaveSession(s)
+}
+
 // SaveSession writes the record of a session that has changed.
 func (d *Dispatcher) SaveSession(s *Session) {
 	s.updateRanks()

@@ -70,6 +70,8 @@ type Journal struct {
 	// Begun is a step that has run since the last entry without failing for good or being recorded, and
 	// so may have had its effect. It is nil before meta.VersionBegunSteps; see BegunStep.
 	Begun *StepID
+	// SignalWindow is how many buffered signals the latest suspension has asked for with the next grant.
+	SignalWindow uint32
 }
 
 // StepID identifies a step of a function within a run.
@@ -94,6 +96,16 @@ type Hold struct {
 	Session            uint64
 	Offers             uint32
 	SinceMS, OfferedMS int64 // the times of the first and the latest offer
+
+	// InStep is set if a step has run before the hold, which every offer to the same code would repeat.
+	// MeantFor is then the new session whose start has caused the current offer, or 0.
+	InStep   bool
+	MeantFor uint64
+}
+
+// IsNew reports whether a session has started since the latest offer, and so may have other code.
+func (x *Hold) IsNew(session uint64, openedMS int64) bool {
+	return session > x.Session && openedMS >= x.OfferedMS
 }
 
 // FailingStep is a step of a function that has attempts left.
@@ -118,7 +130,9 @@ const (
 
 // From cluster version 8, a header may end with sections, each after its tag, in ascending order.
 const (
-	sectionBegun = 1
+	sectionBegun        = 1
+	sectionHeldInStep   = 8
+	sectionSignalWindow = 9
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -192,6 +206,14 @@ func (h *Journal) Encode() []byte {
 		e.Str(x.Name)
 		e.Uint(x.Occurrence)
 	}
+	if x := h.Hold; x != nil && x.InStep {
+		e.Byte(sectionHeldInStep)
+		e.Uint(x.MeantFor)
+	}
+	if h.SignalWindow > 0 {
+		e.Byte(sectionSignalWindow)
+		e.Uint(uint64(h.SignalWindow))
+	}
 	return e
 }
 
@@ -220,6 +242,13 @@ func DecodeJournal(b []byte) *Journal {
 		switch d.Byte() {
 		case sectionBegun:
 			h.Begun = &StepID{Name: d.Str(), Occurrence: d.Uint()}
+		case sectionHeldInStep:
+			if d.Bad = h.Hold == nil; !d.Bad {
+				h.Hold.InStep = true
+				h.Hold.MeantFor = d.Uint()
+			}
+		case sectionSignalWindow:
+			h.SignalWindow = d.U32()
 		default:
 			d.Bad = true
 		}

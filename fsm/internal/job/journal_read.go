@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
@@ -36,6 +35,15 @@ type Excerpt struct {
 	ID, Count, Run uint64
 	Entries        []NumberedEntry
 	Running        []uint64
+	Begun          *StepID          // see Journal.BegunStep
+	Signals        []BufferedSignal // see Journal.SignalWindow
+}
+
+// BufferedSignal is a signal in a job's inbox.
+type BufferedSignal struct {
+	Name string
+	Seq  uint64 // its arrival number
+	Doc  []byte // the result of receiving it
 }
 
 const (
@@ -54,7 +62,7 @@ func ReadExcerpt(r Reader, step record.TaskRef, h *Journal, inMemory bool) *Exce
 	if h.ID == 0 {
 		return nil
 	}
-	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running}
+	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running, Begun: h.BegunStep()}
 	whole, wanted, size := h.Count <= shortJournal && !inMemory, h.Awaited, 0
 	if whole {
 		wanted = make([]uint64, h.Count)
@@ -185,7 +193,7 @@ func AwaitsSignal(r Reader, step record.TaskRef, name string) bool {
 		return false
 	}
 	e := ReadEntry(r, step, awaited[0])
-	return !e.Finished() && (e.Kind == EntrySignal && e.Name == name || slices.Contains(e.Cases, Case{Signal: name}))
+	return !e.Finished() && e.Accepts(name)
 }
 
 // MaxAttempts returns the limit on the attempts of a task of step s, or on those of the step that is

@@ -19,6 +19,7 @@ import (
 // task. The error is recorded, and the function runs again to handle it. The report may also hold
 // the function.
 func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
+	inStep := noteBegun(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
 	waits := (c.Snooze || c.RateLimitedMs > 0) && !holds && t.Since(meta.VersionHolds)
 	if c.Step == nil && !holds && !waits || !t.Since(meta.VersionFunctions) {
@@ -50,7 +51,7 @@ func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 	}
 	h.ID = cmp.Or(h.ID, fence.Index)
 	if holds {
-		a.hold(h, c.HeldAt, worker.TruncateError(t.Core(), c.Error).Message)
+		a.hold(h, c.HeldAt, worker.TruncateError(t.Core(), c.Error).Message, inStep)
 		return txn.Answer{Job: ref.Job, State: a.j.State}
 	}
 	return a.failStep(h, c, catch)

@@ -39,5 +39,12 @@ func TestGolden_Records(t *testing.T) {
 		Failing: &job.FailingStep{Name: "s", Occurrence: 9, SinceMS: 10, MaxAttempts: 11},
 	}
 	records = append(records, golden.Record{Name: "journal (version 7)", Encode: held.Encode, Decode: records[0].Decode, Want: held})
+	begun := &job.Journal{
+		ID: 1, Running: h.Running, Awaited: h.Awaited, SignalWindow: 2,
+		Begun: &job.StepID{Name: "s", Occurrence: 3}, Hold: &job.Hold{InStep: true, MeantFor: 4},
+	}
+	records = append(records, golden.Record{
+		Name: "journal (version 8)", Encode: begun.Encode, Decode: records[0].Decode, Want: begun,
+	})
 	golden.Test(t, records)
 }

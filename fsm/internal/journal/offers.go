@@ -21,7 +21,7 @@ import (
 //
 //   - A held one does not fit its journal. Its task is in RETRY, with a backoff of its own, so
 //     cancellation, pause and job timeouts apply as usual.
-//   - One that waits in First while its job has other signals. Newer code may have a case for them,
+//   - One that waits for signals while its job has others. Newer code may have a case for them,
 //     and nothing else would dispatch it.
 
 var holdBackoff = dag.Retry{FirstMS: 500, FactorMilli: 1500, CapMS: 5 * 60_000, JitterPercent: 30}
@@ -55,8 +55,9 @@ func (f function) unlist(h *job.Journal) (changed bool) {
 	return changed
 }
 
-// hold ends the lease without counting an attempt, and offers the function again later.
-func (a attempt) hold(h *job.Journal, entry uint64, reason string) {
+// hold ends the lease without counting an attempt, and offers the function again later. If the
+// attempt has run a step, only a new worker or an operator causes another offer.
+func (a attempt) hold(h *job.Journal, entry uint64, reason string, inStep bool) {
 	t := a.t
 	if h.Hold == nil {
 		a.unlist(h)
@@ -66,25 +67,28 @@ func (a attempt) hold(h *job.Journal, entry uint64, reason string) {
 	x := h.Hold
 	x.Entry, x.Reason, x.Worker, x.Session, x.OfferedMS = min(entry, h.Count+1), reason, a.session.Worker, a.session.ID, a.lease.GrantedMS
 	x.Offers++
+	x.InStep = x.InStep || inStep
+	x.MeantFor = 0
 	a.save(h)
 	a.end()
 	a.task().Crashes = 0 // a long hold must not add up the losses of unrelated workers
 	delay := holdBackoff.DelayMS(min(x.Offers, 32), record.BigEndian.Uint64(a.ref.Job[8:])+t.Index)
+	if x.InStep {
+		delay = dag.MaxDurationMS
+	}
 	lease.EnterRetry(t.Core(), a.j, a.ref, a.task(), t.Now+delay)
 }
 
 // offerUnexpected returns when a waiting function should be dispatched for signals that it does not
 // wait for, or 0. That repeats, with a backoff, until the newest worker has had it.
 func (f function) offerUnexpected(h *job.Journal) (due int64) {
-	if e := f.soleAwaited(h); e == nil || e.Kind != job.EntryFirst || !signals.In(f.t).HasBuffered(f.j) {
+	if e := f.soleAwaited(h); e == nil || !f.mayGainCases(h, e) || !signals.In(f.t).HasBuffered(f.j) {
 		return 0
 	}
 	if due = meta.SeqTimeMS(f.task().Seq) + offerDelayMS<<h.Offers; due > f.t.Now {
 		return due
 	}
-	sp := &f.j.Plan.Steps[f.ref.Step]
-	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind, f.j.Opts.GetVersion())
-	f.t.Spend(examined / sessionsPerCost)
+	newest := f.newestWorker()
 	h.Unexpected, h.Offers = true, min(h.Offers+1, maxOfferDoublings)
 	if newest == 0 || newest == h.Seen {
 		due, h.Offers = 0, 0
@@ -149,7 +153,7 @@ func FireOffers(t *kernel.Tx, at record.TaskRef) {
 			t.Del(job.KeyOffer(list, at.Step, ref))
 		case list == job.OfferUnexpected:
 			t.SetTimerSoon(record.DutyMany, ref)
-		case j.Steps[ref.Step].State == record.TaskRetry:
+		case j.Steps[ref.Step].State == record.TaskRetry && function{t, j, ref}.aimAtNewWorker():
 			t.ClearTimer(j.Steps[ref.Step].Due, record.DutyTask, ref)
 			lease.FireRetry(t.Core(), ref)
 		}
@@ -158,4 +162,31 @@ func FireOffers(t *kernel.Tx, at record.TaskRef) {
 	if len(page) == offerPage {
 		continuePass(t, t.Now+offerPauseMS, at)
 	}
+}
+
+// aimAtNewWorker reports whether a pass should offer a held function. One that was held within a step
+// is offered only if a worker has started since, and then only to such a worker.
+func (f function) aimAtNewWorker() bool {
+	if !f.t.Since(meta.VersionBegunSteps) {
+		return true
+	}
+	h := f.header()
+	if h.Hold == nil || !h.Hold.InStep {
+		return true
+	}
+	newest := f.t.M.Session(f.newestWorker())
+	if newest == nil || !h.Hold.IsNew(newest.ID, newest.OpenedMS) {
+		return false
+	}
+	h.Hold.MeantFor = newest.ID
+	f.save(h)
+	return true
+}
+
+// newestWorker returns the latest live session that could run the function, or 0.
+func (f function) newestWorker() uint64 {
+	sp := &f.j.Plan.Steps[f.ref.Step]
+	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind, f.j.Opts.GetVersion())
+	f.t.Spend(examined / sessionsPerCost)
+	return newest
 }

@@ -152,7 +152,9 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 		}
 		return
 	}
+	h.Begun = f.begunAfterRetry(h)
 	if action == dag.RerunRepeat {
+		h.Begun = nil // what follows the cut runs under new keys
 		f.truncate(h, f.uncompensated(h), true)
 	}
 	if h.Count > 0 && f.entry(h.Count).RetriedIfLast() {
@@ -207,6 +209,7 @@ func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 	e.HandledBy = 0
 	if c := workflow.Child(f.t.Core(), f.link(n)); c != nil && e.Err != nil {
 		f.dropOutcome(h, e)
+		h.Begun = nil // the function may have begun that step because of this failure
 		e.Undoable = c.Plan.Graph.Compensable()
 		h.Running = append(h.Running, n)
 		children.In(f.t).WriteOffCall(f.link(n), nil)

@@ -18,6 +18,7 @@ type checkedWrite struct {
 	copied    uint64 // the size of the calls' inputs
 	nextInput job.Value
 	moreCases []job.Case
+	received  []string               // by entry: the name of the buffered signal that finishes it; nil if none does
 	blobs     map[record.BlobID]bool // those that it uses
 }
 

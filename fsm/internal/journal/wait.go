@@ -193,10 +193,16 @@ func (f function) soleAwaited(h *job.Journal) *job.Entry {
 // addCases lets an undecided entry wait for what newer code waits for. The old cases keep their
 // positions, by which older workers know them. A retry could remove an entry that comes after n, so
 // that cannot be a case.
-func (f function) addCases(n uint64, cases []job.Case) {
+func (f function) addCases(h *job.Journal, n uint64, cases []job.Case) {
 	e := f.entry(n)
-	if e.Kind != job.EntryFirst || e.Finished() {
+	if !f.mayGainCases(h, e) || e.Finished() {
 		return
+	}
+	if e.Kind == job.EntrySignal {
+		e.Kind = job.EntryFirst
+		e.Cases = []job.Case{{Signal: e.Name}}
+		h.ID = f.t.Index // a worker that has the function in memory would take any winner for that signal
+		f.save(h)
 	}
 	for _, c := range cases {
 		if c.Entry < n && len(e.Cases) < job.MaxAwaited && !slices.Contains(e.Cases, c) {
@@ -204,6 +210,15 @@ func (f function) addCases(n uint64, cases []job.Case) {
 		}
 	}
 	f.put(n, e)
+}
+
+// mayGainCases reports whether newer code can make an entry wait for more things. A strict function's wait
+// for one signal, without a timeout, is like a First with one case.
+func (f function) mayGainCases(h *job.Journal, e *job.Entry) bool {
+	if e.Kind == job.EntrySignal {
+		return h.Strict && e.DueMS == 0 && f.t.Since(meta.VersionSignalBatches)
+	}
+	return e.Kind == job.EntryFirst
 }
 
 // takeReply finishes an entry of the kind job.EntryReply, and reports whether its request has an

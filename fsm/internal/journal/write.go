@@ -65,6 +65,9 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 		r = a.mayCall()
 	}
 	if r == nil {
+		r = a.matchSignals(c, w)
+	}
+	if r == nil {
 		r = a.promote(h)
 	}
 	if r != nil {
@@ -74,11 +77,13 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 	return txn.Answer{Job: ref.Job, State: a.j.State}
 }
 
+const pausedMessage = "job %s is paused: the function continues when it is resumed"
+
 // mayCall refuses a write that would start child jobs at a time when none may start.
 func (a attempt) mayCall() *refusal.Refusal {
 	switch {
 	case a.j.State == record.JobPaused:
-		return a.requeue("job %s is paused: the function continues when it is resumed")
+		return a.requeue(pausedMessage)
 	case !children.In(a.t).MayStart(a.j, 0):
 		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
 	}
@@ -104,6 +109,9 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		h.Stopped, stopped = false, slices.Clone(h.Running)
 	}
 	for i, e := range w.entries {
+		if w.received != nil && w.received[i] != "" {
+			a.finishWithSignal(e, w.received[i])
+		}
 		a.append(h, e)
 		if e.Kind == job.EntryCall {
 			h.Running = append(h.Running, h.Count)
@@ -126,7 +134,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		lease.PostponeAttemptTimeout(a.t.Core(), a.session, a.fence, a.lease, a.t.Now+job.AttemptTimeoutMS(&own))
 	}
 	if len(w.moreCases) > 0 {
-		a.addCases(c.Await[0], w.moreCases)
+		a.addCases(h, c.Await[0], w.moreCases)
 	}
 	if len(c.Replies) > 0 {
 		signals.In(a.t).Reply(a.j, c.Replies)
@@ -160,6 +168,9 @@ func (a attempt) noteWriter(h *job.Journal, c *fsmpb.WriteJournal) {
 	}
 	if c.Suspend {
 		h.Seen, h.CallsBelow = a.session.ID, min(c.CallsBelow, job.MaxRunningCalls)
+	}
+	if c.Suspend && a.t.Since(meta.VersionSignalBatches) {
+		h.SignalWindow = min(c.SignalWindow, job.MaxWriteRecords)
 	}
 }
 

@@ -224,4 +224,8 @@ var Table = []Row{
 	}},
 	{NotModeled: wholeJobs, Golden: &fsmpb.SetSchedule{Name: "s", ByName: true}},
 	{Golden: &fsmpb.FailTask{Session: 1, MaxAttempts: 2}},
+	{Golden: &fsmpb.FailTask{Session: 1, Begun: &fsmpb.BegunStep{Name: "s", Occurrence: 2, Number: 3}}},
+	{Golden: &fsmpb.ReleaseTask{Session: 1, Begun: &fsmpb.BegunStep{Name: "s"}}},
+	{Golden: &fsmpb.WriteJournal{Session: 1, SignalWindow: 2, Records: []*fsmpb.JournalRecord{{SignalOrder: 3}}}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.SetPrefetch{Session: 9, Queue: "q", Slots: 2}},
 }

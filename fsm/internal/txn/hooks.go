@@ -45,6 +45,8 @@ type hooks interface {
 	AtQuota(t *Tx, namespace string) bool
 	// JobGranted is called when a task of a job is leased.
 	JobGranted(t *Tx, j *job.Job)
+	// PeekSignals returns up to limit of a job's oldest buffered signals.
+	PeekSignals(t *Tx, j *job.Job, limit int) []job.BufferedSignal
 	// TaskDead is called when a task fails for good: it has used up its attempts or its crash
 	// limit, or its error is permanent.
 	TaskDead(t *Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error)

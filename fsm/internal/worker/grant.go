@@ -94,6 +94,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		case tk.AwaitsTrial():
 		case journal != nil && (journal.Hold != nil || journal.Unexpected):
 			g = t.M.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
+			waitMS = waitForNewWorker(t, ref, journal, g.Session)
 		case tk.Attempts > 0:
 			g, waitMS = t.M.PlaceRetry(from, g)
 		}
@@ -114,6 +115,9 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	gr.Large = input == nil && created
 	if journal != nil {
 		gr.Journal = job.ReadExcerpt(t, ref, journal, journal.LikelyInMemory(t, ref, tk.Session, t.Now))
+		if journal.SignalWindow > 0 {
+			gr.Journal.Signals = t.M.Hooks.PeekSignals(t, j, int(journal.SignalWindow))
+		}
 	}
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)

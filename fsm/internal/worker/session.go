@@ -128,7 +128,8 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 
 // SetPrefetch sets how many tasks of a queue a session may hold beyond its slots. A worker raises
 // the number when its tasks finish faster than new ones arrive, and lowers it when they no longer
-// do. Lowering it revokes nothing: the worker releases the tasks that it has not started.
+// do. Lowering it revokes nothing: the worker releases the tasks that it has not started. The command can
+// also change the slots themselves, for tasks that lend theirs while they wait.
 //
 // Refusals: NOT_FOUND (the session has ended, or does not serve that queue), INVALID (its queues
 // share slots, or its slots and prefetched tasks would exceed dispatch.MaxSlots).
@@ -153,6 +154,9 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	switch {
 	case group == nil:
 		return txn.Reject(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
+	case c.Slots > 0 && t.Since(meta.VersionExtraSlots):
+		t.M.SetSlots(group, c.Slots)
+		return txn.Answer{Session: s.ID}
 	case s.Shared > 0:
 		return txn.Reject(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
 	case total > dispatch.MaxSlots && c.Tasks > group.Prefetch:

@@ -3034,6 +3034,8 @@ type WorkRequest struct {
 	Logs []*TaskLog `protobuf:"bytes,50,rep,name=logs,proto3" json:"logs,omitempty"`
 	// From durable functions. Each is answered by an Ack. Requires Welcome.journals.
 	JournalWrites []*JournalWrite `protobuf:"bytes,52,rep,name=journal_writes,json=journalWrites,proto3" json:"journal_writes,omitempty"`
+	// New numbers of slots. If the queues share slots, that of any queue is the total. From cluster version 8.
+	Slots         []*QueueSlots `protobuf:"bytes,10,rep,name=slots,proto3" json:"slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3141,6 +3143,13 @@ func (x *WorkRequest) GetLogs() []*TaskLog {
 func (x *WorkRequest) GetJournalWrites() []*JournalWrite {
 	if x != nil {
 		return x.JournalWrites
+	}
+	return nil
+}
+
+func (x *WorkRequest) GetSlots() []*QueueSlots {
+	if x != nil {
+		return x.Slots
 	}
 	return nil
 }
@@ -3679,7 +3688,10 @@ type Report struct {
 	Replies []*Reply `protobuf:"bytes,70,rep,name=replies,proto3" json:"replies,omitempty"`
 	// Instead of an outcome: the results of items that came in one assignment, starting at task. At
 	// most 128 JSON documents and 256 KiB in total.
-	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
+	Items [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
+	// With failure or release: the step of a strict function that this attempt has run and not recorded.
+	// From cluster version 8.
+	Begun         *JournalStep `protobuf:"bytes,8,opt,name=begun,proto3" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3786,6 +3798,13 @@ func (x *Report) GetReplies() []*Reply {
 func (x *Report) GetItems() [][]byte {
 	if x != nil {
 		return x.Items
+	}
+	return nil
+}
+
+func (x *Report) GetBegun() *JournalStep {
+	if x != nil {
+		return x.Begun
 	}
 	return nil
 }
@@ -4599,6 +4618,9 @@ type JournalWrite struct {
 	CallsBelow    uint64         `protobuf:"varint,12,opt,name=calls_below,json=callsBelow,proto3" json:"calls_below,omitempty"`            // with await [0]: wait until fewer than this many calls run
 	MoreCases     []*JournalCase `protobuf:"bytes,13,rep,name=more_cases,json=moreCases,proto3" json:"more_cases,omitempty"`                // for the one awaited entry, of the kind first
 	StepTimeoutMs int64          `protobuf:"varint,14,opt,name=step_timeout_ms,json=stepTimeoutMs,proto3" json:"step_timeout_ms,omitempty"` // replaces the task's timeout until the next entry
+	// With suspend: how many buffered signals the next assignment should bring, at most 100. From cluster
+	// version 8.
+	SignalWindow  uint32 `protobuf:"varint,15,opt,name=signal_window,json=signalWindow,proto3" json:"signal_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4731,6 +4753,13 @@ func (x *JournalWrite) GetStepTimeoutMs() int64 {
 	return 0
 }
 
+func (x *JournalWrite) GetSignalWindow() uint32 {
+	if x != nil {
+		return x.SignalWindow
+	}
+	return 0
+}
+
 // JournalRecord is a new entry. Fields that JournalEntry has too are described there.
 type JournalRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4750,9 +4779,11 @@ type JournalRecord struct {
 	Cases   []*JournalCase `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`                     // first: at most 1,000
 	Undoes  uint64         `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`                  // compensation: the earlier entry that it undoes, or 0
 	// The other fields need cluster version 7.
-	TookMs        int64  `protobuf:"varint,14,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
-	Retry         []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`     // in Failure.step: JSON of task options with the step's own policy
-	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"` // reply: the 16-byte ID of the request; delay_ms is its timeout
+	TookMs  int64  `protobuf:"varint,14,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
+	Retry   []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`     // in Failure.step: JSON of task options with the step's own policy
+	Request []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"` // reply: the 16-byte ID of the request; delay_ms is its timeout
+	// signal, first: the order of the BufferedSignal that has ended this wait. From cluster version 8.
+	SignalOrder   uint64 `protobuf:"varint,17,opt,name=signal_order,json=signalOrder,proto3" json:"signal_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4897,6 +4928,13 @@ func (x *JournalRecord) GetRequest() []byte {
 		return x.Request
 	}
 	return nil
+}
+
+func (x *JournalRecord) GetSignalOrder() uint64 {
+	if x != nil {
+		return x.SignalOrder
+	}
+	return 0
 }
 
 type JournalRef struct {
@@ -7547,7 +7585,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04Task\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xba\x03\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xe8\x03\n" +
 	"\vWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12,\n" +
 	"\areports\x18\x02 \x03(\v2\x12.fanfold.v1.ReportR\areports\x12\x1c\n" +
@@ -7559,7 +7597,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bprogress\x18\x06 \x03(\v2\x14.fanfold.v1.ProgressR\bprogress\x122\n" +
 	"\bprefetch\x18\a \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12'\n" +
 	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\x12?\n" +
-	"\x0ejournal_writes\x184 \x03(\v2\x18.fanfold.v1.JournalWriteR\rjournalWrites\"\xc1\x01\n" +
+	"\x0ejournal_writes\x184 \x03(\v2\x18.fanfold.v1.JournalWriteR\rjournalWrites\x12,\n" +
+	"\x05slots\x18\n" +
+	" \x03(\v2\x16.fanfold.v1.QueueSlotsR\x05slots\"\xc1\x01\n" +
 	"\x0fPollWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12\x1f\n" +
 	"\vresume_only\x18\x02 \x01(\bR\n" +
@@ -7607,7 +7647,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05types\x18\x02 \x01(\tR\x05types\x12\x1a\n" +
-	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xdc\x02\n" +
+	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\x8b\x03\n" +
 	"\x06Report\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12+\n" +
@@ -7618,7 +7658,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12\x1c\n" +
 	"\tunstarted\x18\a \x01(\bR\tunstarted\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
-	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
+	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
+	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
 	"\aoutcome\"\x85\x03\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
@@ -7698,7 +7739,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"\x84\x04\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\xa9\x04\n" +
 	"\fJournalWrite\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12\x1a\n" +
@@ -7717,7 +7758,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"callsBelow\x126\n" +
 	"\n" +
 	"more_cases\x18\r \x03(\v2\x17.fanfold.v1.JournalCaseR\tmoreCases\x12&\n" +
-	"\x0fstep_timeout_ms\x18\x0e \x01(\x03R\rstepTimeoutMs\"\xe2\x03\n" +
+	"\x0fstep_timeout_ms\x18\x0e \x01(\x03R\rstepTimeoutMs\x12#\n" +
+	"\rsignal_window\x18\x0f \x01(\rR\fsignalWindow\"\x85\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -7737,7 +7779,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06undoes\x18\r \x01(\x04R\x06undoes\x12\x17\n" +
 	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
-	"\arequest\x18\x10 \x01(\fR\arequest\"8\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
+	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\"8\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
@@ -8200,165 +8243,166 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*JobTime)(nil),                    // 97: fanfold.v1.JobTime
 	(*LogLine)(nil),                    // 98: fanfold.v1.LogLine
 	(*Value)(nil),                      // 99: fanfold.v1.Value
-	(*JournalExcerpt)(nil),             // 100: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 101: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 102: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 103: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 104: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 105: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 106: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 107: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 108: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 109: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 110: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 111: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 112: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 113: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 114: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 115: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 116: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 117: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 118: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 119: fanfold.v1.GetWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 120: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 121: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 122: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 123: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 124: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 125: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 126: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 127: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 128: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 129: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 130: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 131: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 132: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 133: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 134: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 135: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 136: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 137: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 138: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 139: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 140: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 141: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 142: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 143: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 144: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 145: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 146: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 147: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 148: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 149: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 150: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 151: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 152: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 153: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 154: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 155: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 156: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 157: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 158: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 159: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 160: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 161: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 162: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 163: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 164: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 165: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 166: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 167: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 168: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 169: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 170: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 171: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 172: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 173: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 174: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 175: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 176: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 177: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 178: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 179: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 180: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 181: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 182: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 183: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 184: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 185: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 186: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 187: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 188: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 189: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 190: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 191: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 192: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 193: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 194: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 195: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 196: fanfold.v1.GetWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 197: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 198: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 199: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 200: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 201: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 202: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 203: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 204: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 205: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 206: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 207: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 208: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 209: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 210: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 211: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 212: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 213: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 214: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 215: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 216: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 217: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 218: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 219: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 220: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 221: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 222: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 223: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 224: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 225: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 226: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 227: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 228: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 229: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 230: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 231: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 232: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 233: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 234: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 235: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 236: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 237: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 238: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 239: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 240: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 241: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 242: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 243: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 244: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 245: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 246: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 247: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 248: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 249: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 250: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 251: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 252: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 253: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 254: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 255: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 256: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 257: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 258: fanfold.v1.PurgeRepliesResponse
+	(*JournalStep)(nil),                // 100: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 101: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 102: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 103: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 104: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 105: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 106: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 107: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 108: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 109: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 110: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 111: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 112: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 113: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 114: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 115: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 116: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 117: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 118: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 119: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 120: fanfold.v1.GetWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 121: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 122: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 123: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 124: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 125: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 126: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 127: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 128: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 129: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 130: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 131: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 132: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 133: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 134: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 135: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 136: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 137: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 138: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 139: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 140: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 141: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 142: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 143: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 144: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 145: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 146: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 147: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 148: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 149: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 150: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 151: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 152: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 153: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 154: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 155: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 156: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 157: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 158: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 159: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 160: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 161: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 162: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 163: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 164: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 165: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 166: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 167: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 168: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 169: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 170: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 171: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 172: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 173: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 174: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 175: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 176: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 177: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 178: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 179: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 180: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 181: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 182: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 183: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 184: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 185: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 186: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 187: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 188: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 189: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 190: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 191: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 192: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 193: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 194: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 195: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 196: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 197: fanfold.v1.GetWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 198: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 199: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 200: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 201: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 202: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 203: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 204: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 205: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 206: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 207: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 208: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 209: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 210: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 211: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 212: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 213: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 214: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 215: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 216: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 217: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 218: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 219: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 220: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 221: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 222: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 223: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 224: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 225: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 226: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 227: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 228: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 229: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 230: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 231: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 232: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 233: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 234: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 235: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 236: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 237: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 238: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 239: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 240: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 241: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 242: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 243: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 244: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 245: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 246: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 247: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 248: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 249: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 250: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 251: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 252: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 253: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 254: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 255: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 256: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 257: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 258: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 259: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	88,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -8403,281 +8447,283 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	42,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
 	51,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	41,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	96,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	37,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	96,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	96,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	96,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	36,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	98,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	96,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	42,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	43,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	85,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	96,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	36,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	99,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	45,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	90,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	52,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	47,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	48,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	49,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	50,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	96,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	96,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	36,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	86,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	100, // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	96,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	96,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	96,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	36,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	52,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	99,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	101, // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	99,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	90,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	102, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	101, // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	91,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	56,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	42,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	43,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	87,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	42,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	103, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	91,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	104, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	68,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	69,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	60,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	61,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	64,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	65,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	63,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	66,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
-	67,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	0,   // 102: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 103: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 104: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 105: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 106: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	15,  // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	105, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	106, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	107, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	108, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	19,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	22,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	24,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	26,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	109, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	28,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	110, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	111, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	112, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	113, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	114, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	115, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	116, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	117, // 125: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	118, // 126: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	119, // 127: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	120, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	121, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	122, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	123, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	54,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	57,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	59,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	70,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	72,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	74,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	76,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	78,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	80,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	124, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	125, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	126, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	127, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	128, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	129, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	130, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	131, // 156: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	132, // 157: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	133, // 158: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	134, // 159: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	135, // 160: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	136, // 161: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	137, // 162: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	138, // 163: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	139, // 164: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	140, // 165: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	141, // 166: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	142, // 167: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	143, // 168: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	144, // 169: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	145, // 170: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	146, // 171: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	147, // 172: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	148, // 173: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	149, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	150, // 175: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	151, // 176: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	152, // 177: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	153, // 178: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	154, // 179: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	155, // 180: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	156, // 181: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	157, // 182: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	158, // 183: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	159, // 184: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	160, // 185: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	161, // 186: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	162, // 187: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	163, // 188: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	164, // 189: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	165, // 190: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	166, // 191: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	167, // 192: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	168, // 193: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	169, // 194: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	170, // 195: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	171, // 196: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	172, // 197: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	173, // 198: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	174, // 199: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	175, // 200: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	176, // 201: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	177, // 202: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	178, // 203: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	179, // 204: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	180, // 205: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	181, // 206: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 207: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 208: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 209: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 210: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 211: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 212: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	182, // 213: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	183, // 214: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	184, // 215: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	185, // 216: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 217: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 218: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 219: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 220: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	186, // 221: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 222: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	187, // 223: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	188, // 224: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	189, // 225: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	190, // 226: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	191, // 227: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	192, // 228: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	193, // 229: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	194, // 230: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	195, // 231: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	196, // 232: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	197, // 233: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	198, // 234: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	199, // 235: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 236: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	200, // 237: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 238: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 239: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 240: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	46,  // 241: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	46,  // 242: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	46,  // 243: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 244: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	55,  // 245: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	58,  // 246: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	62,  // 247: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	71,  // 248: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	73,  // 249: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	75,  // 250: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	77,  // 251: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	79,  // 252: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	81,  // 253: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	201, // 254: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	202, // 255: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	203, // 256: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	204, // 257: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	205, // 258: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	206, // 259: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	207, // 260: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	208, // 261: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	209, // 262: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	210, // 263: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	211, // 264: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	212, // 265: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	213, // 266: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	214, // 267: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	215, // 268: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	216, // 269: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	217, // 270: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	218, // 271: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	219, // 272: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	220, // 273: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	221, // 274: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	222, // 275: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	223, // 276: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	224, // 277: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	225, // 278: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	226, // 279: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	227, // 280: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	228, // 281: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	229, // 282: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	230, // 283: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	231, // 284: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	232, // 285: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	233, // 286: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	234, // 287: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	235, // 288: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	236, // 289: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	237, // 290: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	238, // 291: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	239, // 292: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	240, // 293: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	241, // 294: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	242, // 295: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	243, // 296: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	244, // 297: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	245, // 298: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	246, // 299: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	247, // 300: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	248, // 301: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	249, // 302: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	250, // 303: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	251, // 304: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	252, // 305: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	253, // 306: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	254, // 307: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	255, // 308: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	256, // 309: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	257, // 310: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	258, // 311: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	207, // [207:312] is the sub-list for method output_type
-	102, // [102:207] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	42,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	41,  // 43: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	96,  // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	37,  // 45: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	96,  // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	96,  // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	96,  // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	36,  // 49: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	98,  // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	96,  // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	42,  // 52: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	43,  // 53: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	85,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	96,  // 55: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	36,  // 56: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	99,  // 57: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	45,  // 58: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 59: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	100, // 60: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	90,  // 61: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	52,  // 62: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	47,  // 63: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	48,  // 64: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	49,  // 65: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	50,  // 66: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	96,  // 67: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	96,  // 68: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	36,  // 69: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	86,  // 70: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 71: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	101, // 72: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	96,  // 73: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	96,  // 74: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	96,  // 75: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	36,  // 76: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	52,  // 77: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 78: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	99,  // 79: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	102, // 80: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	99,  // 81: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	90,  // 82: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	103, // 83: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	102, // 84: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	91,  // 85: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	56,  // 86: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	42,  // 87: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 88: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	43,  // 89: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	87,  // 90: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	42,  // 91: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	104, // 92: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	91,  // 93: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	105, // 94: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	68,  // 95: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	69,  // 96: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	60,  // 97: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	61,  // 98: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	64,  // 99: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	65,  // 100: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	63,  // 101: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	66,  // 102: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	67,  // 103: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	0,   // 104: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 105: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 106: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 107: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 108: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	15,  // 109: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	106, // 110: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	107, // 111: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	108, // 112: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	109, // 113: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 114: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 115: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 116: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 117: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	110, // 118: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 119: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	111, // 120: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	112, // 121: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	113, // 122: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	114, // 123: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	115, // 124: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	116, // 125: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	117, // 126: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	118, // 127: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	119, // 128: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	120, // 129: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	121, // 130: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	122, // 131: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	123, // 132: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 133: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	124, // 134: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 135: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 136: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 137: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 138: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 139: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 140: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 141: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	54,  // 142: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	57,  // 143: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	59,  // 144: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	70,  // 145: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	72,  // 146: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	74,  // 147: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	76,  // 148: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	78,  // 149: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	80,  // 150: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	125, // 151: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	126, // 152: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	127, // 153: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	128, // 154: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	129, // 155: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	130, // 156: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	131, // 157: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	132, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	133, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	134, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	135, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	136, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	137, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	138, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	139, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	140, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	141, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	142, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	143, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	144, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	145, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	146, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	147, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	148, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	149, // 175: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	150, // 176: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	151, // 177: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	152, // 178: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	153, // 179: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	154, // 180: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	155, // 181: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	156, // 182: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	157, // 183: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	158, // 184: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	159, // 185: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	160, // 186: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	161, // 187: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	162, // 188: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	163, // 189: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	164, // 190: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	165, // 191: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	166, // 192: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	167, // 193: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	168, // 194: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	169, // 195: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	170, // 196: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	171, // 197: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	172, // 198: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	173, // 199: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	174, // 200: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	175, // 201: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	176, // 202: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	177, // 203: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	178, // 204: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	179, // 205: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	180, // 206: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	181, // 207: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	182, // 208: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 209: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 210: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 211: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 212: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 213: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 214: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	183, // 215: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	184, // 216: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	185, // 217: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	186, // 218: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 219: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 220: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 221: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 222: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	187, // 223: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 224: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	188, // 225: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	189, // 226: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	190, // 227: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	191, // 228: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	192, // 229: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	193, // 230: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	194, // 231: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	195, // 232: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	196, // 233: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	197, // 234: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	198, // 235: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	199, // 236: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	200, // 237: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 238: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	201, // 239: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 240: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 241: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 242: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	46,  // 243: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	46,  // 244: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	46,  // 245: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 246: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	55,  // 247: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	58,  // 248: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	62,  // 249: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	71,  // 250: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	73,  // 251: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	75,  // 252: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	77,  // 253: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	79,  // 254: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	81,  // 255: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	202, // 256: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	203, // 257: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	204, // 258: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	205, // 259: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	206, // 260: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	207, // 261: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	208, // 262: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	209, // 263: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	210, // 264: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	211, // 265: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	212, // 266: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	213, // 267: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	214, // 268: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	215, // 269: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	216, // 270: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	217, // 271: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	218, // 272: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	219, // 273: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	220, // 274: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	221, // 275: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	222, // 276: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	223, // 277: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	224, // 278: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	225, // 279: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	226, // 280: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	227, // 281: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	228, // 282: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	229, // 283: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	230, // 284: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	231, // 285: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	232, // 286: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	233, // 287: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	234, // 288: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	235, // 289: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	236, // 290: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	237, // 291: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	238, // 292: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	239, // 293: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	240, // 294: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	241, // 295: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	242, // 296: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	243, // 297: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	244, // 298: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	245, // 299: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	246, // 300: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	247, // 301: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	248, // 302: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	249, // 303: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	250, // 304: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	251, // 305: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	252, // 306: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	253, // 307: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	254, // 308: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	255, // 309: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	256, // 310: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	257, // 311: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	258, // 312: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	259, // 313: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	209, // [209:314] is the sub-list for method output_type
+	104, // [104:209] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }

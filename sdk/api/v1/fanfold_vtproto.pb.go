@@ -619,6 +619,18 @@ func (m *WorkRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x92
 		}
 	}
+	if len(m.Slots) > 0 {
+		for iNdEx := len(m.Slots) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Slots[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x52
+		}
+	}
 	if m.Stopped {
 		i--
 		if m.Stopped {
@@ -1140,6 +1152,16 @@ func (m *Report) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			i--
 			dAtA[i] = 0xb2
 		}
+	}
+	if m.Begun != nil {
+		size, err := m.Begun.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x42
 	}
 	if m.Unstarted {
 		i--
@@ -2060,6 +2082,11 @@ func (m *JournalWrite) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SignalWindow != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SignalWindow))
+		i--
+		dAtA[i] = 0x78
+	}
 	if m.StepTimeoutMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.StepTimeoutMs))
 		i--
@@ -2238,6 +2265,13 @@ func (m *JournalRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.SignalOrder != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SignalOrder))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
 	}
 	if len(m.Request) > 0 {
 		i -= len(m.Request)
@@ -2628,6 +2662,12 @@ func (m *WorkRequest) SizeVT() (n int) {
 	if m.Stopped {
 		n += 2
 	}
+	if len(m.Slots) > 0 {
+		for _, e := range m.Slots {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	if len(m.Logs) > 0 {
 		for _, e := range m.Logs {
 			l = e.SizeVT()
@@ -2808,6 +2848,10 @@ func (m *Report) SizeVT() (n int) {
 	}
 	if m.Unstarted {
 		n += 2
+	}
+	if m.Begun != nil {
+		l = m.Begun.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if len(m.Replies) > 0 {
 		for _, e := range m.Replies {
@@ -3221,6 +3265,9 @@ func (m *JournalWrite) SizeVT() (n int) {
 	if m.StepTimeoutMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.StepTimeoutMs))
 	}
+	if m.SignalWindow != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SignalWindow))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3293,6 +3340,9 @@ func (m *JournalRecord) SizeVT() (n int) {
 	l = len(m.Request)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.SignalOrder != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.SignalOrder))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4897,6 +4947,40 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Stopped = bool(v != 0)
+		case 10:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Slots", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Slots = append(m.Slots, &QueueSlots{})
+			if err := m.Slots[len(m.Slots)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		case 50:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Logs", wireType)
@@ -6222,6 +6306,42 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Unstarted = bool(v != 0)
+		case 8:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Begun", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Begun == nil {
+				m.Begun = &JournalStep{}
+			}
+			if err := m.Begun.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		case 70:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Replies", wireType)
@@ -8858,6 +8978,25 @@ func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SignalWindow", wireType)
+			}
+			m.SignalWindow = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SignalWindow |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9408,6 +9547,25 @@ func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
 				m.Request = []byte{}
 			}
 			iNdEx = postIndex
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SignalOrder", wireType)
+			}
+			m.SignalOrder = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SignalOrder |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9563,6 +9721,11 @@ func (m *WorkRequest) ValidUTF8() bool {
 			return false
 		}
 	}
+	for _, v := range m.GetSlots() {
+		if !v.ValidUTF8() {
+			return false
+		}
+	}
 	for _, v := range m.GetLogs() {
 		if !v.ValidUTF8() {
 			return false
@@ -9644,6 +9807,9 @@ func (m *TaskKind) ValidUTF8() bool {
 // ValidUTF8 reports whether all strings in the message are UTF-8.
 func (m *Report) ValidUTF8() bool {
 	if !m.GetFailure().ValidUTF8() {
+		return false
+	}
+	if !m.GetBegun().ValidUTF8() {
 		return false
 	}
 	for _, v := range m.GetReplies() {

@@ -77,12 +77,15 @@ func (x *JournalCase) GetSignal() string {
 }
 
 type JournalExcerpt struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // changes when entries are removed or reopened
-	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	Run           uint64                 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
-	Entries       []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	Running       []uint64               `protobuf:"varint,5,rep,packed,name=running,proto3" json:"running,omitempty"` // the calls that have not finished, ascending; from release 0.5
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // changes when entries are removed or reopened
+	Count   uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Run     uint64                 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
+	Entries []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
+	Running []uint64               `protobuf:"varint,5,rep,packed,name=running,proto3" json:"running,omitempty"` // the calls that have not finished, ascending; from release 0.5
+	// A step that has begun and is not recorded. It must become the next entry. From release 0.6.
+	Begun         *JournalEntry     `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`
+	Signals       []*BufferedSignal `protobuf:"bytes,7,rep,name=signals,proto3" json:"signals,omitempty"` // the oldest of the job; see JournalWrite.signal_window
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +155,81 @@ func (x *JournalExcerpt) GetRunning() []uint64 {
 	return nil
 }
 
+func (x *JournalExcerpt) GetBegun() *JournalEntry {
+	if x != nil {
+		return x.Begun
+	}
+	return nil
+}
+
+func (x *JournalExcerpt) GetSignals() []*BufferedSignal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+// BufferedSignal is a signal that no step has received yet.
+type BufferedSignal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Order         uint64                 `protobuf:"varint,2,opt,name=order,proto3" json:"order,omitempty"` // ascends in the order of arrival
+	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`  // as in JournalEntry
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BufferedSignal) Reset() {
+	*x = BufferedSignal{}
+	mi := &file_v1_journal_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BufferedSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BufferedSignal) ProtoMessage() {}
+
+func (x *BufferedSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_journal_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BufferedSignal.ProtoReflect.Descriptor instead.
+func (*BufferedSignal) Descriptor() ([]byte, []int) {
+	return file_v1_journal_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BufferedSignal) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BufferedSignal) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
+func (x *BufferedSignal) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
 type JournalEntry struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1
@@ -169,12 +247,13 @@ type JournalEntry struct {
 	Size       uint64     `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"` // of the value, in bytes
 	// step, call: the result; signal, first: the signal as a step of a graph receives it;
 	// compensation, input: the input
-	Value         []byte       `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
-	Large         bool         `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`                          // the value is not inline: use ReadValue
-	Cases         []string     `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`                           // first: what it waits for, or what has won; only in ListJournal
-	Winner        uint32       `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"`                        // first: the position of the case that has won, from 0
-	Sum           uint64       `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`                              // the worker's checksum of a call's input or of the cases
-	Added         bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`                          // written by newer code, in the middle of the recorded entries
+	Value  []byte   `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
+	Large  bool     `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`   // the value is not inline: use ReadValue
+	Cases  []string `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`    // first: what it waits for, or what has won; only in ListJournal
+	Winner uint32   `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"` // first: the position of the case that has won, from 0
+	Sum    uint64   `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`       // the worker's checksum of a call's input or of the cases
+	// written by newer code, in the middle of the recorded entries; a marker: code may pass over it
+	Added         bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`
 	Won           *JournalCase `protobuf:"bytes,18,opt,name=won,proto3" json:"won,omitempty"`                               // first: the case that has won
 	TookMs        int64        `protobuf:"varint,19,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`          // step: the duration of its last attempt; 0: unknown
 	DelayMs       *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
@@ -186,7 +265,7 @@ type JournalEntry struct {
 
 func (x *JournalEntry) Reset() {
 	*x = JournalEntry{}
-	mi := &file_v1_journal_proto_msgTypes[2]
+	mi := &file_v1_journal_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -198,7 +277,7 @@ func (x *JournalEntry) String() string {
 func (*JournalEntry) ProtoMessage() {}
 
 func (x *JournalEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_journal_proto_msgTypes[2]
+	mi := &file_v1_journal_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -211,7 +290,7 @@ func (x *JournalEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEntry.ProtoReflect.Descriptor instead.
 func (*JournalEntry) Descriptor() ([]byte, []int) {
-	return file_v1_journal_proto_rawDescGZIP(), []int{2}
+	return file_v1_journal_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *JournalEntry) GetNumber() uint64 {
@@ -386,7 +465,7 @@ type ListJournalRequest struct {
 
 func (x *ListJournalRequest) Reset() {
 	*x = ListJournalRequest{}
-	mi := &file_v1_journal_proto_msgTypes[3]
+	mi := &file_v1_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -398,7 +477,7 @@ func (x *ListJournalRequest) String() string {
 func (*ListJournalRequest) ProtoMessage() {}
 
 func (x *ListJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_journal_proto_msgTypes[3]
+	mi := &file_v1_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -411,7 +490,7 @@ func (x *ListJournalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJournalRequest.ProtoReflect.Descriptor instead.
 func (*ListJournalRequest) Descriptor() ([]byte, []int) {
-	return file_v1_journal_proto_rawDescGZIP(), []int{3}
+	return file_v1_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListJournalRequest) GetId() string {
@@ -500,13 +579,14 @@ type ListJournalResponse struct {
 	Current       *JournalEntry `protobuf:"bytes,11,opt,name=current,proto3" json:"current,omitempty"`
 	Held          string        `protobuf:"bytes,12,opt,name=held,proto3" json:"held,omitempty"`      // why the function is held; "": it is not
 	Undone        uint32        `protobuf:"varint,13,opt,name=undone,proto3" json:"undone,omitempty"` // as in Assignment
+	Begun         *JournalEntry `protobuf:"bytes,14,opt,name=begun,proto3" json:"begun,omitempty"`    // as in JournalExcerpt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListJournalResponse) Reset() {
 	*x = ListJournalResponse{}
-	mi := &file_v1_journal_proto_msgTypes[4]
+	mi := &file_v1_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -518,7 +598,7 @@ func (x *ListJournalResponse) String() string {
 func (*ListJournalResponse) ProtoMessage() {}
 
 func (x *ListJournalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_journal_proto_msgTypes[4]
+	mi := &file_v1_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -531,7 +611,7 @@ func (x *ListJournalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJournalResponse.ProtoReflect.Descriptor instead.
 func (*ListJournalResponse) Descriptor() ([]byte, []int) {
-	return file_v1_journal_proto_rawDescGZIP(), []int{4}
+	return file_v1_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListJournalResponse) GetEntries() []*JournalEntry {
@@ -625,6 +705,13 @@ func (x *ListJournalResponse) GetUndone() uint32 {
 	return 0
 }
 
+func (x *ListJournalResponse) GetBegun() *JournalEntry {
+	if x != nil {
+		return x.Begun
+	}
+	return nil
+}
+
 var File_v1_journal_proto protoreflect.FileDescriptor
 
 const file_v1_journal_proto_rawDesc = "" +
@@ -633,13 +720,19 @@ const file_v1_journal_proto_rawDesc = "" +
 	"fanfold.v1\x1a\fv1/job.proto\";\n" +
 	"\vJournalCase\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"\x96\x01\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\"\xfc\x01\n" +
 	"\x0eJournalExcerpt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\x04R\x03run\x122\n" +
 	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x18\n" +
-	"\arunning\x18\x05 \x03(\x04R\arunning\"\xcf\x04\n" +
+	"\arunning\x18\x05 \x03(\x04R\arunning\x12.\n" +
+	"\x05begun\x18\x06 \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begun\x124\n" +
+	"\asignals\x18\a \x03(\v2\x1a.fanfold.v1.BufferedSignalR\asignals\"P\n" +
+	"\x0eBufferedSignal\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\xcf\x04\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -681,7 +774,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"withValues\x129\n" +
 	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
 	"\fwith_current\x18\n" +
-	" \x01(\bR\vwithCurrent\"\xff\x02\n" +
+	" \x01(\bR\vwithCurrent\"\xaf\x03\n" +
 	"\x13ListJournalResponse\x122\n" +
 	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -698,7 +791,8 @@ const file_v1_journal_proto_rawDesc = "" +
 	"waitingFor\x122\n" +
 	"\acurrent\x18\v \x01(\v2\x18.fanfold.v1.JournalEntryR\acurrent\x12\x12\n" +
 	"\x04held\x18\f \x01(\tR\x04held\x12\x16\n" +
-	"\x06undone\x18\r \x01(\rR\x06undoneB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x06undone\x18\r \x01(\rR\x06undone\x12.\n" +
+	"\x05begun\x18\x0e \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begunB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_journal_proto_rawDescOnce sync.Once
@@ -712,28 +806,32 @@ func file_v1_journal_proto_rawDescGZIP() []byte {
 	return file_v1_journal_proto_rawDescData
 }
 
-var file_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_v1_journal_proto_goTypes = []any{
 	(*JournalCase)(nil),         // 0: fanfold.v1.JournalCase
 	(*JournalExcerpt)(nil),      // 1: fanfold.v1.JournalExcerpt
-	(*JournalEntry)(nil),        // 2: fanfold.v1.JournalEntry
-	(*ListJournalRequest)(nil),  // 3: fanfold.v1.ListJournalRequest
-	(*ListJournalResponse)(nil), // 4: fanfold.v1.ListJournalResponse
-	(*TaskError)(nil),           // 5: fanfold.v1.TaskError
-	(Consistency)(0),            // 6: fanfold.v1.Consistency
+	(*BufferedSignal)(nil),      // 2: fanfold.v1.BufferedSignal
+	(*JournalEntry)(nil),        // 3: fanfold.v1.JournalEntry
+	(*ListJournalRequest)(nil),  // 4: fanfold.v1.ListJournalRequest
+	(*ListJournalResponse)(nil), // 5: fanfold.v1.ListJournalResponse
+	(*TaskError)(nil),           // 6: fanfold.v1.TaskError
+	(Consistency)(0),            // 7: fanfold.v1.Consistency
 }
 var file_v1_journal_proto_depIdxs = []int32{
-	2, // 0: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
-	5, // 1: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
-	0, // 2: fanfold.v1.JournalEntry.won:type_name -> fanfold.v1.JournalCase
-	6, // 3: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
-	2, // 4: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
-	2, // 5: fanfold.v1.ListJournalResponse.current:type_name -> fanfold.v1.JournalEntry
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	3, // 0: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
+	3, // 1: fanfold.v1.JournalExcerpt.begun:type_name -> fanfold.v1.JournalEntry
+	2, // 2: fanfold.v1.JournalExcerpt.signals:type_name -> fanfold.v1.BufferedSignal
+	6, // 3: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
+	0, // 4: fanfold.v1.JournalEntry.won:type_name -> fanfold.v1.JournalCase
+	7, // 5: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
+	3, // 6: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
+	3, // 7: fanfold.v1.ListJournalResponse.current:type_name -> fanfold.v1.JournalEntry
+	3, // 8: fanfold.v1.ListJournalResponse.begun:type_name -> fanfold.v1.JournalEntry
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_v1_journal_proto_init() }
@@ -742,14 +840,14 @@ func file_v1_journal_proto_init() {
 		return
 	}
 	file_v1_job_proto_init()
-	file_v1_journal_proto_msgTypes[2].OneofWrappers = []any{}
+	file_v1_journal_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_journal_proto_rawDesc), len(file_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -43,6 +43,9 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, ve
 	if version >= fsm.VersionHolds {
 		c.Strict, c.CallsBelow, c.MoreCases, c.StepTimeoutMs = w.Strict, w.CallsBelow, journalCases(w.MoreCases), w.StepTimeoutMs
 	}
+	if version >= fsm.VersionSignalBatches {
+		c.SignalWindow = w.SignalWindow
+	}
 	var refusal *fsm.Refusal
 	if err := fillJournalWrite(c, w, scope, version); errors.As(err, &refusal) {
 		return nil, refusal
@@ -57,6 +60,9 @@ func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []stri
 		out := journalRecord(r)
 		if version < fsm.VersionHolds {
 			out.TookMs, out.Retry, out.Request = 0, nil, nil
+		}
+		if version >= fsm.VersionSignalBatches {
+			out.SignalOrder = r.GetSignalOrder()
 		}
 		if r.GetValue() != nil {
 			if out.Value, err = ParseValue("the value", r.Value); err != nil {
@@ -111,6 +117,14 @@ func failedStep(r *apiv1.JournalRecord) *fsmpb.JournalRecord {
 	return journalRecord(r)
 }
 
+// parseBegunStep converts the step of a report, or returns nil if it has none that could be stored.
+func parseBegunStep(s *apiv1.JournalStep) *fsmpb.BegunStep {
+	if s == nil || len(s.Name) > dag.MaxName {
+		return nil
+	}
+	return &fsmpb.BegunStep{Name: s.Name, Occurrence: s.Occurrence, Number: s.Number}
+}
+
 // journalExcerpt converts the part of a journal that goes with an assignment. x may be nil.
 func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 	if x == nil {
@@ -119,6 +133,12 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 	out := &apiv1.JournalExcerpt{Id: x.ID, Count: x.Count, Run: x.Run, Running: x.Running}
 	for _, e := range x.Entries {
 		out.Entries = append(out.Entries, journalEntry(e, true))
+	}
+	if step := x.Begun; step != nil {
+		out.Begun = &apiv1.JournalEntry{Name: step.Name, Occurrence: step.Occurrence, Number: x.Count + 1}
+	}
+	for _, s := range x.Signals {
+		out.Signals = append(out.Signals, &apiv1.BufferedSignal{Name: s.Name, Order: s.Seq, Value: s.Doc})
 	}
 	return out
 }
@@ -161,6 +181,9 @@ func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse 
 	res := &apiv1.ListJournalResponse{
 		More: page.More, Step: page.Step, JournalId: h.ID, Count: h.Count, Bytes: h.Bytes, Run: h.Run, WaitingFor: page.Waiting,
 		Held: page.Held, Undone: page.Undone,
+	}
+	if step := h.BegunStep(); step != nil {
+		res.Begun = &apiv1.JournalEntry{Name: step.Name, Occurrence: step.Occurrence, Number: h.Count + 1}
 	}
 	if page.Waiting != "" {
 		res.Awaited = h.Awaited

@@ -78,6 +78,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			Crash:         f.GetCrash(),
 			Step:          failedStep(f.GetStep()),
 			MaxAttempts:   f.GetMaxAttempts(),
+			Begun:         parseBegunStep(r.GetBegun()),
 			HeldAt:        f.GetHeldAt(),
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
@@ -85,6 +86,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 	case *apiv1.Report_Release:
 		o.cmd.Kind = &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
 			Session: session, Fence: &o.fence, Task: &o.task, LeaseLost: r.GetLeaseLost(), Unstarted: r.GetUnstarted(),
+			Begun: parseBegunStep(r.GetBegun()),
 		}}
 	default:
 		return Refuse(fsm.CodeInvalid, "a report needs a result, a failure or a release")

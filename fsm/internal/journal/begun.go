@@ -1,0 +1,83 @@
+package journal
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A step that has begun may have had its effect, so other code must not take its place. A write before
+// each step would double the cost of steps. Instead, the report that ends an attempt names a step that it
+// leaves unrecorded. Only a worker that is killed or cut off says nothing.
+
+// ReleaseTask is worker.ReleaseTask, and also remembers the step that the release has interrupted.
+func ReleaseTask(t *kernel.Tx, c *fsmpb.ReleaseTask) txn.Answer {
+	noteBegun(t, c)
+	return worker.ReleaseTask(t.Core(), c)
+}
+
+// report is a command that ends an attempt without a result.
+type report interface {
+	GetSession() uint64
+	GetFence() *fsmpb.Fence
+	GetTask() *fsmpb.TaskRef
+	GetBegun() *fsmpb.BegunStep
+}
+
+// noteBegun stores the step that a report names, and reports whether it did.
+func noteBegun(t *kernel.Tx, c report) bool {
+	step := c.GetBegun()
+	if step == nil || !t.Since(meta.VersionBegunSteps) || !refusal.ValidName(step.Name) {
+		return false
+	}
+	ref, fence, _, l, _ := worker.FindReported(t.Core(), c.GetSession(), c.GetFence(), c.GetTask())
+	if l == nil {
+		return false
+	}
+	j := t.Job(ref.Job)
+	if j == nil || int(ref.Step) >= len(j.Steps) || !j.Plan.Steps[ref.Step].Plain() {
+		return false
+	}
+	f := function{t, j, ref}
+	if l.Revoked && !f.awaitsRetry() {
+		return false
+	}
+	h := f.header()
+	// The step's entry may have overtaken the report, or the journal may have been cut since the grant.
+	if step.Number != h.Count+1 || h.ID > fence.Index || !l.Revoked && f.promote(h) != nil {
+		return false
+	}
+	h.ID = cmp.Or(h.ID, fence.Index)
+	h.Begun = &job.StepID{Name: step.Name, Occurrence: step.Occurrence}
+	f.save(h)
+	return true
+}
+
+// awaitsRetry reports whether a function that was timed out or canceled has not run again.
+func (f function) awaitsRetry() bool {
+	return f.j.Plan.Steps[f.ref.Step].Step.Function() && (f.task().State == record.TaskRetry || f.j.State.Ended())
+}
+
+// begunAfterRetry returns the step with which a retry of the job continues, if that has begun before.
+func (f function) begunAfterRetry(h *job.Journal) *job.StepID {
+	if !f.t.Since(meta.VersionBegunSteps) {
+		return nil
+	}
+	if h.Count == 0 {
+		return h.BegunStep()
+	}
+	switch last := f.entry(h.Count); {
+	case !last.RetriedIfLast():
+		return h.BegunStep()
+	case last.Kind == job.EntryStep:
+		return &job.StepID{Name: last.Name, Occurrence: last.Occurrence}
+	}
+	return nil
+}
