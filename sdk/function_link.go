@@ -104,7 +104,7 @@ func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord
 
 func encodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, error) {
 	doc, err := encodeHeld(ctx, "input", t, in)
-	return &replay.Input{Doc: doc, Convert: func(doc []byte) ([]byte, error) {
+	return &replay.Input{Doc: doc, Type: t, Convert: func(doc []byte) ([]byte, error) {
 		v := reflect.New(t)
 		if err := decode(doc, v.Interface()); err != nil {
 			return nil, err

@@ -108,6 +108,8 @@ func (s *starter) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSigna
 // the job finished without consuming it, or [ErrNoReply] if it did so without replying. If ctx ends
 // first, the error matches [ErrOutcomeUnknown], and the request stays with the job. With
 // [SignalKey], a later call gets the outcome of the same request, until 24 hours after it.
+//
+// A task keeps its slot while it waits. A compensation lends it, so that the recipient can run.
 func (r *Request[In, Out]) Call(ctx context.Context, c *Client, to Callee, in In, opts ...SignalOption) (Out, error) {
 	var out Out
 	err := c.callRequest(ctx, r.name, to, (*In)(nil), in, opts, &out)
@@ -130,6 +132,7 @@ func (c *Client) callRequest(ctx context.Context, name string, to Callee, typ, i
 	if q.Key == "" {
 		q.Key = "~" + rand.Text() // deduplicates retries
 	}
+	defer lendWhileWaiting(ctx)()
 	id, err := to.sendRequest(ctx, c, q)
 	if err != nil {
 		return wrong(err)

@@ -91,11 +91,7 @@ func LastAttempt(ctx context.Context) bool {
 // has a key of its own. Key panics outside a task.
 func Key(ctx context.Context) string {
 	a := attemptOf(ctx, "Key")
-	m := a.msg
-	key := m.Job + "/" + m.Step + "/" + strconv.FormatUint(m.Task.GetShard(), 10)
-	if m.Undone > 0 {
-		key += "/" + strconv.FormatUint(uint64(m.Undone), 10)
-	}
+	key := a.key()
 	if a.function.Load() == nil {
 		return key
 	}
@@ -104,6 +100,16 @@ func Key(ctx context.Context) string {
 	}
 	if x := replay.Of(ctx); x != nil {
 		x.Hazard("sdk.Key belongs to a step: call it inside durable.Step with that step's context, or use sdk.Info(ctx).Job")
+	}
+	return key
+}
+
+// key returns the idempotency key of the attempt's task.
+func (a *attempt) key() string {
+	m := a.msg
+	key := m.Job + "/" + m.Step + "/" + strconv.FormatUint(m.Task.GetShard(), 10)
+	if m.Undone > 0 {
+		key += "/" + strconv.FormatUint(uint64(m.Undone), 10)
 	}
 	return key
 }

@@ -254,6 +254,9 @@ func unstarted(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
 // duration. It returns the attempt that inherits the slot, if any, which the caller must run.
 func (a *attempt) report(r *apiv1.Report, took time.Duration) (next *attempt) {
 	if a.reported.CompareAndSwap(false, true) {
+		if f := a.function.Load(); f != nil {
+			f.addBegun(r)
+		}
 		next = a.session.finish(a, r, took)
 	}
 	a.cancel(nil)

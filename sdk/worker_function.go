@@ -41,7 +41,8 @@ type functionAttempt struct {
 	held       *replay.HeldError
 
 	step      atomic.Pointer[replay.RunningStep]
-	stepTimer *time.Timer // reports a step that takes a while
+	begun     atomic.Pointer[replay.RunningStep] // the latest step with an effect, until it is recorded
+	stepTimer *time.Timer                        // reports a step that takes a while
 }
 
 // errSuspended is what interceptors see of an attempt whose function waits. Like a snooze, it is no
@@ -51,6 +52,7 @@ var errSuspended = &delayError{err: errors.New("the function is suspended"), lim
 // functionHandler returns the handler that runs h as a durable function.
 func functionHandler(h Handler) Handler {
 	checked := func(ctx context.Context, input []byte) ([]byte, error) {
+		replay.Of(ctx).CheckFields("input", input, attemptOf(ctx, "a durable function").core().in)
 		result, err := h(ctx, input)
 		if permanent, ok := err.(*permanentError); ok {
 			if bad, ok := permanent.Unwrap().(*CodecError); ok && bad.What == "input" {
@@ -87,6 +89,14 @@ func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
 	}
 }
 
+// addBegun completes a report with the step that a strict function leaves unrecorded, so that no other code
+// takes its place.
+func (f *functionAttempt) addBegun(r *apiv1.Report) {
+	if step := f.begun.Load(); step != nil && r != nil && f.Strict() {
+		r.Begun = step.Proto()
+	}
+}
+
 // heldFailure is the report that holds a job. An older cluster sees a snooze.
 func heldFailure(e *replay.HeldError) *apiv1.Failure {
 	return &apiv1.Failure{Error: failure(e.Err).Error, Snooze: true, RetryAfterMs: 5000, HeldAt: e.Entry}
@@ -101,7 +111,8 @@ func stepFailure(e *replay.StepFailure) *apiv1.Failure {
 
 func (f *functionAttempt) Assignment() *apiv1.Assignment     { return f.msg }
 func (f *functionAttempt) HasReplies() bool                  { return f.replies.newest.Load() != nil }
-func (f *functionAttempt) DropReplies()                      { f.takeReplies() }
+func (f *functionAttempt) TakeReplies() []*apiv1.Reply       { return f.takeReplies() }
+func (f *functionAttempt) Key() string                       { return f.key() }
 func (f *functionAttempt) SetReplaying(on bool)              { f.replaying.Store(on) }
 func (f *functionAttempt) Describe(err error) *apiv1.Failure { return describe(err).failure }
 func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
@@ -126,6 +137,9 @@ const reportStepAfter = 200 * time.Millisecond
 
 func (f *functionAttempt) SetStep(step *replay.RunningStep) {
 	f.step.Store(step)
+	if step != nil && !step.Pure {
+		f.begun.Store(step)
+	}
 	switch {
 	case f.stepTimer == nil:
 		f.stepTimer = time.AfterFunc(reportStepAfter, f.reportStep)
@@ -227,7 +241,7 @@ var errNoJournals = errors.New("the cluster's leader does not support durable fu
 func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 	s := f.session
 	f.sequence++
-	w.Fence, w.Task, w.Sequence, w.Replies = f.msg.Fence, f.msg.Task, f.sequence, f.takeReplies()
+	w.Fence, w.Task, w.Sequence = f.msg.Fence, f.msg.Task, f.sequence
 	pending, started := &journalWrite{attempt: f.attempt, msg: w, answered: make(chan struct{})}, time.Now()
 	if !s.queueWrite(pending) {
 		return false, errNoJournals
@@ -259,6 +273,7 @@ func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 // progressed does what the cluster has done for a new entry: the next step starts afresh.
 func (f *functionAttempt) progressed() {
 	f.recorded.Store(true)
+	f.begun.Store(nil)
 	if f.hardTimeout != nil {
 		f.hardTimeout.Reset(time.Duration(f.msg.HardTimeoutMs) * time.Millisecond)
 	}

@@ -43,7 +43,8 @@ type session struct {
 	link    *workLink // the link that was welcomed last, or nil
 	running map[fence]*attempt
 	lanes   map[string]*lane // by queue; nil if the queues share slots
-	vacant  []*lane          // lanes in which the current message has vacated a slot
+	extra   extraSlots
+	vacant  []*lane // lanes in which the current message has vacated a slot
 	// reports holds all unacknowledged reports. Those in waiting have not been sent on the current
 	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	reports        map[fence]*apiv1.Report

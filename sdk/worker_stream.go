@@ -117,6 +117,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 		s.nonce = newNonce()
 	}
 	s.resetPrefetch(w.Resumed)
+	s.extra.resend()
 	s.outage.ends()
 	s.log.Info("worker is connected", "session", cmp.Or(w.Id, w.Session), "resumed", w.Resumed, "dropped", len(w.Drop))
 	s.id = w.Session
@@ -216,6 +217,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 		delete(s.progress, f)
 	}
 	s.takePrefetch(m)
+	s.takeSlots(m)
 	if s.draining && !s.drainSent {
 		m.Drain, m.Stopped, s.drainSent = true, s.stopped, true
 	}
@@ -227,7 +229,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	due := s.logs.due
 	s.logs.due = false
 	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || due && m.Progress != nil
-	if !news && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
+	if !news && !beat && !m.Heartbeat && m.Prefetch == nil && m.Slots == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p
 		}

@@ -35,9 +35,10 @@ type Finding struct {
 type Verdict string
 
 const (
-	Held     Verdict = "would be held"
-	Fails    Verdict = "would fail"
-	Deviates Verdict = "would deviate" // it continues, because its function is declared with [New]
+	Held       Verdict = "would be held"
+	Fails      Verdict = "would fail"
+	Deviates   Verdict = "would deviate"      // it continues, because its function is declared with [New]
+	LosesValue Verdict = "would lose a value" // it continues, but a field seems to have been renamed
 )
 
 // String describes the finding in one line.
@@ -187,6 +188,8 @@ func (c *checker) check(ctx context.Context, j *snapshot.Journal, version string
 		f.Verdict, f.Reason = Fails, r.Err.Error()
 	case r.Deviation != nil:
 		f.Verdict, f.Entry, f.Reason = Deviates, r.Deviation.Entry, r.Deviation.Err.Error()
+	case r.Loss != nil:
+		f.Verdict, f.Entry, f.Reason = LosesValue, r.Loss.Entry, r.Loss.Err.Error()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

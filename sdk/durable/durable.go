@@ -52,20 +52,25 @@ func requireBody(name string, has bool) {
 	}
 }
 
-// Changed marks an intended change in a function's operations (a patch). It returns false while the
-// function replays what older code has recorded. At the first call beyond that, it records a marker, and
-// returns true for the rest of the run. Code without this call does not fit a journal with the marker.
+// Changed marks an intended change in a function's operations (a patch). It returns false where older
+// code has been before. Otherwise it records a marker, and returns true for the rest of the run. Code
+// without this call does not fit a journal with the marker.
+//
+// A function from [Define] may test one change in several places, and gets one answer. Only in a loop can
+// false turn into true: in the first new iteration, at the first of those places.
 //
 //	if durable.Changed(ctx, "fee") {
 //		_, err = durable.Step(ctx, "fee", chargeFee)
 //	}
 func Changed(ctx context.Context, name string) bool {
-	return executionOf(ctx, "Changed").Changed(name, true)
+	return executionOf(ctx, "Changed").Changed(name)
 }
 
-// Adopted takes the place of [Changed] once no job needs the old code. It accepts the marker and records
-// none, so it can be removed when the jobs that have one have finished.
-func Adopted(ctx context.Context, name string) { executionOf(ctx, "Adopted").Changed(name, false) }
+// Adopted takes the place of each call of [Changed] once no job needs the old code. In a function from
+// [Define] it records a marker too, so that the release before it takes the new branch of its jobs. Code
+// without the call passes over that marker, so Adopted can be removed when the jobs that were marked by
+// Changed have finished.
+func Adopted(ctx context.Context, name string) { executionOf(ctx, "Adopted").Adopted(name) }
 
 func executionOf(ctx context.Context, what string) *replay.Execution {
 	x := replay.Of(ctx)
@@ -77,7 +82,10 @@ func executionOf(ctx context.Context, what string) *replay.Execution {
 }
 
 func decoder(ctx context.Context, what string, into any) replay.Decoder {
-	return func(doc []byte) error { return link.DecodeValue(ctx, what, doc, into) }
+	return func(doc []byte) error {
+		replay.Of(ctx).CheckFields(what, doc, reflect.TypeOf(into).Elem())
+		return link.DecodeValue(ctx, what, doc, into)
+	}
 }
 
 // Sleep waits for at least d, which may be up to ten years. The timer starts once, and survives
@@ -115,17 +123,30 @@ func signalError(name string, e *apiv1.TaskError) error {
 // one. A retry of the job runs the function again from there, with new idempotency keys. If you can,
 // register the compensation first: the job can be canceled while the step runs.
 func Compensate[In, Out any](ctx context.Context, step string, task *sdk.Task[In, Out], in In) {
-	compensate(ctx, step, task, task.Name(), in)
+	r, input := describeCompensation(ctx, task, task.Name(), in)
+	executionOf(ctx, "Compensate").Compensate(task.Name(), step, r, input)
 }
 
-func compensate(ctx context.Context, step string, task any, name string, in any) {
+// CompensateWithKey is like [Compensate] for the next [Step], which must have the given name. It builds the
+// task's input from the idempotency key that [sdk.Key] will return in that step, so that the task can find
+// the step's effect without its result.
+//
+//	durable.CompensateWithKey(ctx, "charge", Refund, func(key string) Payment { return Payment{Key: key} })
+//	_, err := durable.Step(ctx, "charge", charge)
+func CompensateWithKey[In, Out any](ctx context.Context, step string, task *sdk.Task[In, Out], in func(key string) In) {
+	x := executionOf(ctx, "CompensateWithKey")
+	r, input := describeCompensation(ctx, task, task.Name(), in(x.NextKey(step, task.Name())))
+	x.CompensateNext(task.Name(), step, r, input)
+}
+
+func describeCompensation(ctx context.Context, task any, name string, in any) (*apiv1.JournalRecord, *replay.Input) {
 	x := executionOf(ctx, "Compensate")
 	r, input, err := link.DescribeCall(ctx, task, in, []sdk.SubmitOption(nil))
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("compensation %s: %v", name, err)})
 	}
 	r.Options = nil // those of a job of its own
-	x.Compensate(name, step, r, input)
+	return r, input
 }
 
 // Continue returns an error that makes the function continue as new when the function returns it. The

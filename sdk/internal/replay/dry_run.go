@@ -12,6 +12,8 @@ type DryRun struct {
 	ReadInput func(job string) ([]byte, error)
 	// Deviation is set if a function that is not strict departs from the journal.
 	Deviation atomic.Pointer[HeldError]
+	// Loss is set if a recorded value would be lost; see CheckFields.
+	Loss atomic.Pointer[HeldError]
 }
 
 type dryRunKey struct{}

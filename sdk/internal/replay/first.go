@@ -30,18 +30,16 @@ func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
 			r.Cases[i].Entry = x.numberOf(c.Entry)
 		}
 	}
-	e := x.findOrAppend("first", r, nil)
-	for !e.finished {
-		w := &apiv1.JournalWrite{Suspend: true, Await: []uint64{e.number}}
-		if e.sum != r.Sum {
-			w.MoreCases = r.Cases
-		}
-		x.park(w, Outcome{Suspended: true}, 0)
-		x.resume(w.Await)
+	e := x.findWait("first", r, r.Cases)
+	if e.sum == r.Sum {
+		x.awaitWait(e, nil)
+	} else {
+		x.awaitWait(e, r.Cases)
 	}
 	winner = x.winnerOf(e, r)
 	switch won := cases[winner]; {
 	case won.Entry == nil:
+		x.batch.streak++
 		x.decodeSignal(e, won.Into)
 	case won.Entry.kind == kindTimer:
 		won.Entry.finished = true
@@ -51,6 +49,9 @@ func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
 
 // winnerOf returns the position of an entry's winner among the cases in r.
 func (x *Execution) winnerOf(e *Entry, r *apiv1.JournalRecord) int {
+	if e.kind == kindSignal {
+		e.won = &apiv1.JournalCase{Signal: e.name}
+	}
 	if e.won == nil {
 		if e.sum != r.Sum {
 			x.mismatch(kindFirst, e, "it was recorded with other futures")
@@ -110,8 +111,8 @@ func (x *Execution) nextCompleted(calls []*Entry, left []int) (done, rest []int)
 		return true
 	})
 	if len(done) == 0 {
-		if x.cursor < x.ordered {
-			x.passOver(x.firstUnmet(), "waits for another call to finish")
+		if x.behind() {
+			x.passOverNext("waits for another call to finish")
 		}
 		running := len(dispatch.GetRunning())
 		for _, e := range x.entries[dispatch.GetCount():] {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Code can depart from its journal in two ways. After a mismatch it cannot continue, as when a
@@ -65,6 +63,17 @@ func (x *Execution) passOver(e *Entry, instead string) {
 	x.deviate(e, fmt.Sprintf("the journal has %s %s, but the code %s", e.kind, e.identity, instead))
 }
 
+// passOverNext is passOver for what an earlier attempt has done at this point, if anything.
+func (x *Execution) passOverNext(instead string) {
+	if e := x.firstUnmet(); e != nil {
+		x.passOver(e, instead)
+	} else if step := x.begun; step != nil {
+		text := fmt.Sprintf("step %s has begun and may have had its effect, but the code %s",
+			identity{step.Name, step.Occurrence}, instead)
+		x.halt(Outcome{Err: &HeldError{x.written + 1, &MismatchError{text}}})
+	}
+}
+
 // firstUnmet returns the first recorded entry that the function has not met, or nil.
 func (x *Execution) firstUnmet() *Entry {
 	for ; x.metBefore < len(x.entries); x.metBefore++ {
@@ -78,7 +87,7 @@ func (x *Execution) firstUnmet() *Entry {
 // checkWait finds a wait that the recorded run did not have. Suspending there would replace what the
 // job waits for, and a rollback would not wake it.
 func (x *Execution) checkWait(numbers []uint64) {
-	if x.cursor == x.ordered || x.warned {
+	if !x.behind() || x.warned {
 		return
 	}
 	if x.dry == nil {
@@ -86,7 +95,7 @@ func (x *Execution) checkWait(numbers []uint64) {
 	}
 	for _, n := range numbers {
 		if e := x.entries[n-1]; !e.finished {
-			x.passOver(x.firstUnmet(), fmt.Sprintf("waits for %s %s", e.kind, e.identity))
+			x.passOverNext(fmt.Sprintf("waits for %s %s", e.kind, e.identity))
 			return
 		}
 	}
@@ -94,10 +103,10 @@ func (x *Execution) checkWait(numbers []uint64) {
 
 // checkReturn is called when the function has returned err, or nil to succeed or continue as new.
 func (x *Execution) checkReturn(err error) {
-	if e := x.firstUnmet(); e != nil && err != nil {
-		x.passOver(e, "returns an error: "+x.host().Describe(err).Error.Message)
-	} else if e != nil {
-		x.passOver(e, "returns")
+	if err != nil {
+		x.passOverNext("returns an error: " + x.host().Describe(err).Error.Message)
+	} else {
+		x.passOverNext("returns")
 	}
 	for _, e := range x.entries {
 		if e.kind == kindCall && e.met && !e.attended && err == nil {
@@ -122,9 +131,7 @@ func (x *Execution) Hazard(text string) {
 	if x.strict {
 		x.Fail(&MisuseError{text})
 	}
-	if x.dry == nil {
-		x.host().Warn(text, false)
-	}
+	x.Warn(text)
 }
 
 // Effect is Hazard for something that a dry run must not do.
@@ -149,32 +156,16 @@ func Outside(ctx context.Context) context.Context { return context.WithValue(ctx
 // checkRoom holds a strict function whose journal is full. The cluster would say so only after the
 // next step has run, and so that would run again with each offer.
 func (x *Execution) checkRoom() {
-	if x.strict && (len(x.entries) >= maxEntries || x.bytes >= maxBytes) {
+	if x.strict && x.full() {
 		x.Fail(&MisuseError{fmt.Sprintf("the journal is full, at %d entries and %d MiB: return durable.Continue here", len(x.entries), x.bytes>>20)})
 	}
 }
 
-// Changed reports whether a change applies from here on, and with record notes that in the journal.
-// The marker's occurrence says which call with that name was the first to which it applied.
-func (x *Execution) Changed(name string, record bool) bool {
-	x.enter("Changed")
-	defer x.leave()
-	if x.changes[name] {
-		return true
+func (j *journal) full() bool { return len(j.entries) >= maxEntries || j.bytes >= maxBytes }
+
+// Warn logs a likely mistake that does not stop the function.
+func (x *Execution) Warn(text string) {
+	if x.dry == nil {
+		x.host().Warn(text, false)
 	}
-	id := x.next("changed " + name)
-	switch e := x.byName[id]; {
-	case e != nil:
-		x.meet(e, kindMarker)
-	case x.cursor < x.ordered || !record:
-		return false
-	default:
-		x.RequireUpgrade("durable.Changed")
-		x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
-	}
-	if x.changes == nil {
-		x.changes = map[string]bool{}
-	}
-	x.changes[name] = true
-	return true
 }

@@ -7,7 +7,8 @@ import (
 
 // Input is the input of a call or compensation.
 type Input struct {
-	Doc []byte
+	Doc  []byte
+	Type reflect.Type
 	// Convert decodes a document into the input's Go type, and encodes it again.
 	Convert func(doc []byte) ([]byte, error)
 }
@@ -28,6 +29,9 @@ func (x *Execution) checkInput(e *Entry, in *Input) {
 			x.mismatch(e.kind, e, "it was recorded with another input")
 		}
 		x.mismatch(e.kind, e, "it was recorded with another input, which is no longer available")
+	}
+	if e.kind == kindCompensation || !e.finished { // a task has yet to read it
+		x.CheckFields("input of "+e.name, recorded, in.Type)
 	}
 	x.compareInput(e, recorded, in)
 }

@@ -89,6 +89,9 @@ type journal struct {
 	// The entries that are not marked as added are in the order in which the function meets them.
 	ordered uint64 // the last of those
 	cursor  uint64 // the last of those that the function has met
+	// begun is a step that has run after the last entry without being recorded, until a strict function
+	// reaches it. It counts as one more entry, because it may have had its effect.
+	begun *apiv1.JournalEntry
 
 	// Calls, timers and compensations wait here until the function runs a step or blocks, so that
 	// they share one write with the suspension.
@@ -110,6 +113,7 @@ func (j *journal) add(e *Entry) {
 		j.byName = make(map[identity]*Entry)
 	}
 	j.byName[e.identity] = e
+	e.met = e.met || isOptional(e.kind, e.added)
 	if e.kind == kindCall {
 		j.running = append(j.running, e.number)
 	}
@@ -117,6 +121,9 @@ func (j *journal) add(e *Entry) {
 		j.ordered = e.number
 	}
 }
+
+// behind reports whether an earlier attempt has come further than the function is now.
+func (j *journal) behind() bool { return j.cursor < j.ordered || j.begun != nil }
 
 // merge takes over entries from the cluster. It ignores those that would leave a gap.
 func (x *Execution) merge(all []*apiv1.JournalEntry) {
@@ -153,6 +160,10 @@ var errReset = errors.New("the journal has changed while it was read")
 func (x *Execution) catchUp(awaited []uint64) {
 	now := x.host().Assignment().GetJournal()
 	x.id, x.run = now.GetId(), now.GetRun()
+	if x.strict {
+		x.begun = now.GetBegun()
+		x.batch.offered = slices.Clone(now.GetSignals())
+	}
 	stale := slices.Clone(awaited)
 	if x.written < now.GetCount() { // the function has gone on elsewhere
 		stale = append(stale, x.running...)
@@ -234,8 +245,13 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 			x.Hazard("the inputs of the function's compensations exceed 64 MiB together, so none could run: give them IDs instead of data")
 		}
 	}
-	x.record(id, r)
-	x.seen = nil
+	if isOptional(r.Kind, r.Added) { // it handles no failure, since other code goes on without it
+		r.Name = id.name
+		r.Occurrence = id.occurrence
+	} else {
+		x.record(id, r)
+		x.seen = nil
+	}
 	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added, met: true}
 	x.add(e)
 	if !e.added {
@@ -269,7 +285,14 @@ func (x *Execution) flush() {
 func (x *Execution) write(w *apiv1.JournalWrite) {
 	x.stopIfDry()
 	x.PublishViews()
+	w.Replies = x.takeReplies()
 	w.After, w.Records, w.Cancel, w.Strict = x.written, x.pending, x.cancels, x.strict
+	x.commit(w)
+	x.pending, x.pendingBytes, x.lastGraph, x.cancels = nil, 0, nil, nil
+}
+
+// commit sends a complete write, and returns when the cluster has it.
+func (x *Execution) commit(w *apiv1.JournalWrite) {
 	host := x.host()
 	yield, err := host.Write(w)
 	if err != nil {
@@ -281,8 +304,8 @@ func (x *Execution) write(w *apiv1.JournalWrite) {
 	if x.id == 0 {
 		x.id = host.Assignment().GetFence().GetIndex()
 	}
-	x.written, x.yield = uint64(len(x.entries)), yield
-	x.pending, x.pendingBytes, x.lastGraph, x.cancels = nil, 0, nil, nil
+	x.written += uint64(len(w.Records))
+	x.yield = yield
 }
 
 // suspend frees the function's slot until the given entries have finished, which takes at least
@@ -308,6 +331,7 @@ func (x *Execution) resume(awaited []uint64) {
 
 // await returns when the given entries have finished.
 func (x *Execution) await(numbers []uint64, atLeast time.Duration) {
+	x.batch.streak = 0
 	x.checkWait(numbers)
 	for numbers = x.unfinished(numbers); len(numbers) > 0; numbers = x.unfinished(numbers) {
 		x.suspend(slices.Clone(numbers[:min(len(numbers), maxAwaited)]), atLeast)

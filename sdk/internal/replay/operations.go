@@ -31,8 +31,11 @@ func (x *Execution) find(id identity, kind string) *Entry {
 			x.meet(e, kind)
 			return e
 		}
-		if e := x.firstUnmet(); e != nil {
-			x.passOver(e, fmt.Sprintf("has %s %s", kind, id))
+		if kind == kindStep && id == (identity{x.begun.GetName(), x.begun.GetOccurrence()}) {
+			x.begun = nil
+		}
+		if x.firstUnmet() != nil || x.begun != nil {
+			x.passOverNext(fmt.Sprintf("has %s %s", kind, id))
 		}
 		switch {
 		case x.yield:
@@ -65,7 +68,7 @@ func (x *Execution) meet(e *Entry, kind string) {
 	e.met = true
 	// Whoever recorded the entry has also sent what came before it.
 	x.seen = nil
-	x.host().DropReplies()
+	x.host().TakeReplies()
 	x.host().SetReplaying(x.cursor < x.ordered)
 }
 
@@ -89,6 +92,7 @@ func (x *Execution) Start(name string, r *apiv1.JournalRecord, input *Input) *En
 	x.enter(name)
 	defer x.leave()
 	x.begin(name)
+	x.keepPromise(identity{name: name})
 	if r.Options.GetStartInMs() > 0 {
 		x.RequireUpgrade("a delayed call")
 	}
@@ -112,6 +116,39 @@ func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, inpu
 	}
 }
 
+// NextKey returns the idempotency key of the next step with a name, for a compensation that is about to be
+// registered with CompensateNext.
+func (x *Execution) NextKey(step, compensation string) string {
+	x.enter(compensation)
+	defer x.leave()
+	id := identity{step, x.counts[step] + 1}
+	if step == compensation { // operations of all kinds share one count for each name
+		id.occurrence++
+	}
+	x.promised = append(x.promised, id)
+	return x.host().Key() + (&RunningStep{identity: id, run: x.run}).KeySuffix()
+}
+
+// CompensateNext is Compensate for the next step with the name undoes, even if there is an earlier one.
+func (x *Execution) CompensateNext(name, undoes string, r *apiv1.JournalRecord, input *Input) {
+	x.enter(name)
+	defer x.leave()
+	r.Kind = kindCompensation
+	x.findOrAppend(name, r, input)
+	x.expected = append(x.expected, undoes)
+}
+
+// keepPromise stops an operation that would not run under the key that its compensation has got.
+func (x *Execution) keepPromise(id identity) {
+	for _, promised := range x.promised {
+		if promised.name == id.name && promised != id {
+			x.Fail(&MisuseError{fmt.Sprintf("a compensation has the key of step %q, so the next operation with that "+
+				"name must be a Step", id.name)})
+		}
+	}
+	x.promised = slices.DeleteFunc(x.promised, func(promised identity) bool { return promised == id })
+}
+
 func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Input) *Entry {
 	id := x.next(name)
 	if e := x.find(id, r.Kind); e != nil {
@@ -119,7 +156,7 @@ func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Inp
 		case e.copied:
 		case input != nil:
 			x.checkInput(e, input)
-		case e.delayMS != nil && *e.delayMS != r.DelayMs: // timers share a name, so it may be another one
+		case e.delayMS != nil && *e.delayMS != r.DelayMs && x.mayBeAnotherTimer(e):
 			x.passOver(e, fmt.Sprintf("waits for %v instead of %v", time.Duration(r.DelayMs)*time.Millisecond, time.Duration(*e.delayMS)*time.Millisecond))
 		}
 		return e
@@ -128,6 +165,19 @@ func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Inp
 		r.Sum, r.Value = sumOfInput(x.key.job, input.Doc), x.store("the input of "+name, input.Doc)
 	}
 	return x.append(id, r)
+}
+
+// mayBeAnotherTimer reports whether only its duration tells a recorded entry from a timer that the code has
+// added or moved, since timers share a name. Otherwise the recorded duration applies.
+func (x *Execution) mayBeAnotherTimer(e *Entry) bool {
+	switch {
+	case e.kind != kindTimer:
+		return false
+	case e.number >= x.ordered: // no later entry would show an insertion
+		return true
+	}
+	isTimeout := x.entries[e.number].kind == kindFirst
+	return e.name != "sleep" && !isTimeout
 }
 
 // milliseconds rounds up, so that no wait is too short.
@@ -156,24 +206,12 @@ func (x *Execution) Sleep(d time.Duration) {
 	x.await([]uint64{e.number}, d)
 }
 
-// Receive waits for a signal. A timeout of 0 means none. The entry has an error if it has expired.
-func (x *Execution) Receive(name string, timeout time.Duration, into Decoder) *Entry {
-	return x.receive(name, &apiv1.JournalRecord{Kind: kindSignal}, timeout, into)
-}
-
-func (x *Execution) receive(name string, r *apiv1.JournalRecord, timeout time.Duration, into Decoder) *Entry {
-	x.enter(name)
-	defer x.leave()
-	r.DelayMs = x.milliseconds(name, timeout)
+// timeoutMS is milliseconds for a wait, to which 0 means no timeout.
+func (x *Execution) timeoutMS(name string, timeout time.Duration) int64 {
 	if timeout < 0 { // a deadline that has passed
-		r.DelayMs = 1
+		return 1
 	}
-	e := x.findOrAppend(name, r, nil)
-	x.await([]uint64{e.number}, 0)
-	if e.Err == nil {
-		x.decodeSignal(e, into)
-	}
-	return e
+	return x.milliseconds(name, timeout)
 }
 
 // decodeSignal is decode for a value that came from outside, and so says nothing about the code.
@@ -188,7 +226,7 @@ func (x *Execution) decodeSignal(e *Entry, into Decoder) {
 	switch id := (identity{"undecodable entry", e.number}); {
 	case x.byName[id] != nil:
 		x.meet(x.byName[id], kindMarker)
-	case x.cursor < x.ordered:
+	case x.behind():
 		x.passOver(e, "cannot decode it: "+err.Error())
 	case x.strict:
 		x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
@@ -252,5 +290,13 @@ func (x *Execution) Cancel(e *Entry) {
 
 // Reply waits for the outcome of a request, like Receive.
 func (x *Execution) Reply(name string, request []byte, timeout time.Duration, into Decoder) *Entry {
-	return x.receive(name, &apiv1.JournalRecord{Kind: kindReply, Request: request}, timeout, into)
+	x.enter(name)
+	defer x.leave()
+	r := &apiv1.JournalRecord{Kind: kindReply, Request: request, DelayMs: x.timeoutMS(name, timeout)}
+	e := x.findOrAppend(name, r, nil)
+	x.await([]uint64{e.number}, 0)
+	if e.Err == nil {
+		x.decodeSignal(e, into)
+	}
+	return e
 }

@@ -31,11 +31,14 @@ type Host interface {
 	// Strict reports whether the function holds its job when it does not fit; see fit.go.
 	Strict() bool
 	ClusterVersion() uint32
-	// Write completes w with the attempt's identity and its unsent replies, and waits until the
-	// cluster has committed it. If yield is true, the function should suspend before it does more.
+	// Write completes w with the attempt's identity, and waits until the cluster has committed it.
+	// If yield is true, the function should suspend before it does more.
 	Write(w *apiv1.JournalWrite) (yield bool, err error)
 	HasReplies() bool
-	DropReplies()
+	// TakeReplies removes and returns the replies that the function has staged.
+	TakeReplies() []*apiv1.Reply
+	// Key returns the idempotency key of the function, to which a step adds its suffix.
+	Key() string
 	// List completes q with the function's job and step, and sends it.
 	List(q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error)
 	// Read downloads the value of an entry.
@@ -117,8 +120,10 @@ type Execution struct {
 	latest   map[string]uint64 // the number of the latest step or call, by name
 	expected []string          // the names that compensations have announced for the next step or call
 	seen     []uint64          // failed calls whose errors the function has got since its last new entry
-	changes  map[string]bool   // those that apply, by name
-	warned   bool              // of a deviation
+	promised []identity        // the steps whose keys compensations have got
+	changes  map[string]*change
+	batch    signalBatch
+	warned   bool // of a deviation
 }
 
 // Run runs one attempt of a function: it resumes its parked execution or starts another, and returns
@@ -146,7 +151,9 @@ func Run(ctx context.Context, host Host, cache *Cache, input []byte, handler Han
 	default:
 		close(x.parked.resumed)
 	}
-	return <-t.done
+	o := <-t.done
+	x.commitBeforeHold(host, o)
+	return o
 }
 
 // interrupt passes the cancellation of an attempt on to the function.
@@ -222,7 +229,13 @@ func (x *Execution) end(result []byte, err error) {
 	var next *Continuation
 	if errors.As(err, &next) {
 		result, err = next.Input, nil
-		x.pending, x.cancels = nil, nil // the end of the run would void them
+		// The end of the run would void all but the signals that it has received.
+		x.pending = x.batch.uncommitted.Load().GetRecords()
+		x.cancels = nil
+	}
+	// No code needs a marker at the end, and a retry would not see the failed step before it.
+	for n := len(x.pending); n > 0 && isOptional(x.pending[n-1].Kind, x.pending[n-1].Added); n-- {
+		x.pending = x.pending[:n-1]
 	}
 	x.checkReturn(err)
 	o := Outcome{Result: result, Err: err, Final: err != nil}

@@ -44,6 +44,7 @@ type RunningStep struct {
 	run, number uint64
 	started     time.Time
 	retry       []byte // see StepOptions
+	Pure        bool   // likewise
 }
 
 // MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.
@@ -93,6 +94,7 @@ func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run
 	id := x.next(name)
 	if !opts.Pure {
 		x.begin(name)
+		x.keepPromise(id)
 	}
 	for {
 		e := x.find(id, kindStep)
@@ -130,7 +132,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 		x.halt(Outcome{Suspended: true})
 	}
 	x.PublishViews()
-	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry}
+	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry, opts.Pure}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
 	if x.halted.Load() { // on a goroutine of the step, whose work is thus missing from the result
 		runtime.Goexit()

@@ -73,7 +73,10 @@ func (r reader) entries(ctx context.Context, task *apiv1.Assignment) error {
 			return err
 		}
 		if x == nil {
-			x = &apiv1.JournalExcerpt{Id: page.JournalId, Count: page.Count, Run: page.Run}
+			x = &apiv1.JournalExcerpt{Id: page.JournalId, Count: page.Count, Run: page.Run, Begun: page.Begun}
+			if running := page.Current; running != nil { // a deploy will find it recorded or drained
+				x.Begun = &apiv1.JournalEntry{Name: running.Name, Occurrence: running.Occurrence, Number: running.Number}
+			}
 			task.Journal, task.Undone = x, page.Undone
 		} else if page.JournalId != x.Id || len(page.Entries) == 0 {
 			return ErrChanged
@@ -93,6 +96,7 @@ func (r reader) entries(ctx context.Context, task *apiv1.Assignment) error {
 
 func (r reader) page(ctx context.Context, after uint64) (page *apiv1.ListJournalResponse, err error) {
 	q := &apiv1.ListJournalRequest{Id: r.job.Id, Namespace: r.job.Namespace, Step: r.step, After: after, PageSize: pageSize, WithValues: true}
+	q.WithCurrent = after == 0
 	err = r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListJournal(ctx, connect.NewRequest(q))
 		if err == nil {
@@ -144,6 +148,7 @@ func (j *Journal) Forget() {
 type Result struct {
 	replay.Outcome
 	Deviation *replay.HeldError // of a function that is not strict; nil if it has none
+	Loss      *replay.HeldError // a recorded value that the code would not read; nil if there is none
 }
 
 // Replay runs f over the journal. The error is not that of the function.
@@ -161,7 +166,7 @@ func (j *Journal) Replay(ctx context.Context, f link.Function) (Result, error) {
 	go func() { done <- f(replay.WithDryRun(ctx, dry), j.Task) }()
 	select {
 	case o := <-done:
-		return Result{o, dry.Deviation.Load()}, context.Cause(ctx)
+		return Result{o, dry.Deviation.Load(), dry.Loss.Load()}, context.Cause(ctx)
 	case <-ctx.Done(): // the function's body may never return
 		return Result{}, context.Cause(ctx)
 	}

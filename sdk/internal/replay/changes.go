@@ -1,0 +1,139 @@
+package replay
+
+import (
+	"runtime"
+	"slices"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// change is what a run knows about one marked change of the code.
+//
+// A change that moves a step is tested in two places, and both must give the same answer. But a loop
+// that never ends must get the new code at some point. So a change that has been false turns true only
+// where an iteration begins: at the first of the places that have answered false.
+type change struct {
+	applies bool
+	denied  []callStack // the distinct places that have answered false
+}
+
+// maxPlaces limits change.denied, which recursion would fill.
+const maxPlaces = 64
+
+func (x *Execution) change(name string) *change {
+	if x.changes == nil {
+		x.changes = map[string]*change{}
+	}
+	if x.changes[name] == nil {
+		x.changes[name] = new(change)
+	}
+	return x.changes[name]
+}
+
+// Changed reports whether a change applies from here on, and notes that in the journal. The marker's
+// occurrence says which call with that name was the first to which it applied.
+func (x *Execution) Changed(name string) bool {
+	x.enter("Changed")
+	defer x.leave()
+	c := x.change(name)
+	id, found := x.findMarker(c, name)
+	if found {
+		return true
+	}
+	here := currentStack()
+	if x.behind() || x.strict && !c.mayBeginAt(here) {
+		if len(c.denied) < maxPlaces && !slices.ContainsFunc(c.denied, here.equal) {
+			c.denied = append(c.denied, here)
+		}
+		return false
+	}
+	x.RequireUpgrade("durable.Changed")
+	x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
+	c.applies = true
+	return true
+}
+
+// Adopted accepts the marker of a change. For a new run it records one too, or the release before, which
+// still tests the change, would take the old branch. That marker is optional (see isOptional).
+func (x *Execution) Adopted(name string) {
+	x.enter("Adopted")
+	defer x.leave()
+	c := x.change(name)
+	id, found := x.findMarker(c, name)
+	if !found && x.strict && !x.behind() && !x.full() {
+		x.append(id, &apiv1.JournalRecord{Kind: kindMarker, Added: true})
+		c.applies = true
+	}
+}
+
+// findMarker reports whether the run has reached the marker of a change. Otherwise it returns the
+// identity of a marker at this point.
+func (x *Execution) findMarker(c *change, name string) (id identity, found bool) {
+	if c.applies {
+		return id, true
+	}
+	id = x.next("changed " + name)
+	e := x.byName[id]
+	if e != nil && !isOptional(e.kind, e.added) {
+		x.meet(e, kindMarker)
+	}
+	c.applies = e != nil
+	return id, c.applies
+}
+
+// isOptional reports whether an entry is a marker that code may pass over, so that the call of Adopted
+// can be removed at any time. No other marker is ever flagged as added.
+func isOptional(kind string, added bool) bool { return kind == kindMarker && added }
+
+func (c *change) mayBeginAt(here callStack) bool {
+	if len(c.denied) == 0 {
+		return true
+	}
+	// The first iteration may have skipped the first place, so the order of the source decides.
+	first := c.denied[0]
+	for _, other := range c.denied[1:] {
+		if other.precedes(first) {
+			first = other
+		}
+	}
+	return first.equal(here)
+}
+
+// callStack identifies a place in a function, also if a helper calls Changed for several. It is valid
+// only in this process, and is never stored.
+type callStack []uintptr
+
+// maxStackDepth is how many of the innermost frames a callStack has.
+const maxStackDepth = 128
+
+func currentStack() callStack {
+	var frames [maxStackDepth]uintptr
+	return slices.Clone(frames[:runtime.Callers(2, frames[:])])
+}
+
+func (s callStack) equal(other callStack) bool { return slices.Equal(s, other) }
+
+// precedes reports whether s is on an earlier line of the Go function in which the two stacks part.
+func (s callStack) precedes(other callStack) bool {
+	ours, theirs := s.outermostFirst(), other.outermostFirst()
+	for i := range min(len(ours), len(theirs)) {
+		if ours[i].Function != theirs[i].Function {
+			return false
+		}
+		if ours[i].Line != theirs[i].Line {
+			return ours[i].Line < theirs[i].Line
+		}
+	}
+	return false
+}
+
+func (s callStack) outermostFirst() (all []runtime.Frame) {
+	frames := runtime.CallersFrames(s)
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		all = append(all, frame)
+	}
+	slices.Reverse(all)
+	return all
+}
