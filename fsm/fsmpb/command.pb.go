@@ -2145,6 +2145,7 @@ type JobOptions struct {
 	ForkStep      string            `protobuf:"bytes,103,opt,name=fork_step,json=forkStep,proto3" json:"fork_step,omitempty"`                                                               // the step at which it was forked; "" = the beginning
 	ForkTakes     bool              `protobuf:"varint,104,opt,name=fork_takes,json=forkTakes,proto3" json:"fork_takes,omitempty"`                                                           // the input contains results of that job; see dag.Graph.Fork
 	ForkFrom      *JournalCut       `protobuf:"bytes,105,opt,name=fork_from,json=forkFrom,proto3" json:"fork_from,omitempty"`                                                               // the fork copies the entries before this one; from version 7
+	WaitingSender []byte            `protobuf:"bytes,106,opt,name=waiting_sender,json=waitingSender,proto3" json:"waiting_sender,omitempty"`                                                // the job whose function has waited at a quota to submit this; from version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2371,6 +2372,13 @@ func (x *JobOptions) GetForkTakes() bool {
 func (x *JobOptions) GetForkFrom() *JournalCut {
 	if x != nil {
 		return x.ForkFrom
+	}
+	return nil
+}
+
+func (x *JobOptions) GetWaitingSender() []byte {
+	if x != nil {
+		return x.WaitingSender
 	}
 	return nil
 }
@@ -2993,7 +3001,8 @@ func (x *CancelJob) GetReason() string {
 type RetryJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	From          *JournalCut            `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // from version 7
+	From          *JournalCut            `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`      // from version 7
+	Resend        bool                   `protobuf:"varint,3,opt,name=resend,proto3" json:"resend,omitempty"` // with from: changed messages are sent; from version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3040,6 +3049,13 @@ func (x *RetryJob) GetFrom() *JournalCut {
 		return x.From
 	}
 	return nil
+}
+
+func (x *RetryJob) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
 }
 
 type PurgeJob struct {
@@ -7672,6 +7688,7 @@ type SendSignal struct {
 	// submission's unique key, which is created if there is none.
 	Start         *SubmitJob `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
 	Request       bool       `protobuf:"varint,12,opt,name=request,proto3" json:"request,omitempty"` // the sender waits for a reply; requires key. Since version 6.
+	Sum           uint64     `protobuf:"varint,13,opt,name=sum,proto3" json:"sum,omitempty"`         // of the message of a function; 0: unknown. Since version 8.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7788,6 +7805,13 @@ func (x *SendSignal) GetRequest() bool {
 		return x.Request
 	}
 	return false
+}
+
+func (x *SendSignal) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
 }
 
 // CreateLink creates a single-use approval link. Its holder can send the job one of the listed
@@ -8342,7 +8366,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\xc5\b\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\xec\b\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -8382,7 +8406,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tfork_step\x18g \x01(\tR\bforkStep\x12\x1d\n" +
 	"\n" +
 	"fork_takes\x18h \x01(\bR\tforkTakes\x127\n" +
-	"\tfork_from\x18i \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\bforkFrom\x1a:\n" +
+	"\tfork_from\x18i \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\bforkFrom\x12%\n" +
+	"\x0ewaiting_sender\x18j \x01(\fR\rwaitingSender\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -8438,10 +8463,11 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05to_ms\x18\x04 \x01(\x03R\x04toMs\"5\n" +
 	"\tCancelJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"L\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"d\n" +
 	"\bRetryJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12.\n" +
-	"\x04from\x18\x02 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\"\x1c\n" +
+	"\x04from\x18\x02 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\x12\x16\n" +
+	"\x06resend\x18\x03 \x01(\bR\x06resend\"\x1c\n" +
 	"\bPurgeJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\"z\n" +
 	"\bStartJob\x12\x10\n" +
@@ -8813,7 +8839,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tRetention\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xba\x02\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xcc\x02\n" +
 	"\n" +
 	"SendSignal\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
@@ -8828,7 +8854,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x02by\x18\n" +
 	" \x01(\tR\x02by\x12/\n" +
 	"\x05start\x18\v \x01(\v2\x19.fanfold.fsm.v1.SubmitJobR\x05start\x12\x18\n" +
-	"\arequest\x18\f \x01(\bR\arequest\"\xf1\x01\n" +
+	"\arequest\x18\f \x01(\bR\arequest\x12\x10\n" +
+	"\x03sum\x18\r \x01(\x04R\x03sum\"\xf1\x01\n" +
 	"\n" +
 	"CreateLink\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +

@@ -2275,7 +2275,10 @@ type RetryJobRequest struct {
 	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// The journal entry from which a durable function runs again: NUMBER, NAME or NAME#OCCURRENCE,
 	// after "STEP:" if the job has several functions. From cluster version 7.
-	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	// With from: a message that differs from the one that the function has sent before is sent too,
+	// and does not hold the job. From cluster version 8.
+	Resend        bool `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2331,12 +2334,20 @@ func (x *RetryJobRequest) GetFrom() string {
 	return ""
 }
 
+func (x *RetryJobRequest) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
+}
+
 type RetryJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	FromEntry     uint64                 `protobuf:"varint,3,opt,name=from_entry,json=fromEntry,proto3" json:"from_entry,omitempty"` // what from has named; 0 from a node that ignores it
-	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`                             // set if the retry will only replay a recorded error
+	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`                             // a warning, such as that the retry will only replay a recorded error
+	Resumed       string                 `protobuf:"bytes,5,opt,name=resumed,proto3" json:"resumed,omitempty"`                       // the ancestor that was retried to run the job again; state is its state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2395,6 +2406,13 @@ func (x *RetryJobResponse) GetFromEntry() uint64 {
 func (x *RetryJobResponse) GetNote() string {
 	if x != nil {
 		return x.Note
+	}
+	return ""
+}
+
+func (x *RetryJobResponse) GetResumed() string {
+	if x != nil {
+		return x.Resumed
 	}
 	return ""
 }
@@ -4938,9 +4956,12 @@ func (x *JournalRecord) GetSignalOrder() uint64 {
 }
 
 type JournalRef struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Step   string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Number uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// Instead of number: NAME#OCCURRENCE of a message whose entry a rewind has removed. The value is
+	// {"rejected": BOOL, "sent": its recorded result}, or null. From cluster version 8.
+	Receipt       string `protobuf:"bytes,3,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4987,6 +5008,13 @@ func (x *JournalRef) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *JournalRef) GetReceipt() string {
+	if x != nil {
+		return x.Receipt
+	}
+	return ""
 }
 
 type ListWorkersRequest struct {
@@ -7537,17 +7565,19 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\"?\n" +
 	"\x11CancelJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"S\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"k\n" +
 	"\x0fRetryJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04from\x18\x03 \x01(\tR\x04from\"q\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x16\n" +
+	"\x06resend\x18\x04 \x01(\bR\x06resend\"\x8b\x01\n" +
 	"\x10RetryJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"from_entry\x18\x03 \x01(\x04R\tfromEntry\x12\x12\n" +
-	"\x04note\x18\x04 \x01(\tR\x04note\"\x83\x01\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\x12\x18\n" +
+	"\aresumed\x18\x05 \x01(\tR\aresumed\"\x83\x01\n" +
 	"\x0fStartJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\"\n" +
@@ -7780,11 +7810,12 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
-	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\"8\n" +
+	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\"R\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x90\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x18\n" +
+	"\areceipt\x18\x03 \x01(\tR\areceipt\"\x90\x01\n" +
 	"\x12ListWorkersRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +

@@ -395,6 +395,7 @@ type JobSignal struct {
 	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`          // idempotency key: a repeat within a week has no effect
 	By            string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // the sender, as free text
 	Request       bool                   `protobuf:"varint,5,opt,name=request,proto3" json:"request,omitempty"` // as in SendSignalRequest
+	Sum           uint64                 `protobuf:"varint,6,opt,name=sum,proto3" json:"sum,omitempty"`         // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,6 +465,13 @@ func (x *JobSignal) GetRequest() bool {
 	return false
 }
 
+func (x *JobSignal) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
 // JobOptions are the optional settings of a submission.
 type JobOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -492,8 +500,11 @@ type JobOptions struct {
 	// metadata for handlers, such as trace IDs; at most 32, and 8 KiB in total
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Managing a job: 100-109.
-	Version       string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // the worker version to pin the job to; "": none
-	Attributes    map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes; the job's tasks may change them
+	Version    string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // the worker version to pin the job to; "": none
+	Attributes map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes; the job's tasks may change them
+	// Set by a durable function that has waited at a quota to submit this job: the ID of its own job.
+	// Ignored before cluster version 8.
+	WaitingSender string `protobuf:"bytes,106,opt,name=waiting_sender,json=waitingSender,proto3" json:"waiting_sender,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,6 +621,13 @@ func (x *JobOptions) GetAttributes() map[string]string {
 		return x.Attributes
 	}
 	return nil
+}
+
+func (x *JobOptions) GetWaitingSender() string {
+	if x != nil {
+		return x.WaitingSender
+	}
+	return ""
 }
 
 type TaskError struct {
@@ -738,13 +756,14 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x06signal\x18\t \x01(\v2\x15.fanfold.v1.JobSignalR\x06signal\x12\x1f\n" +
 	"\vtyped_graph\x18\x14 \x01(\fR\n" +
 	"typedGraph\x12\x1a\n" +
-	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"q\n" +
+	"\bworkflow\x18\x15 \x01(\tR\bworkflow\"\x83\x01\n" +
 	"\tJobSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x18\n" +
-	"\arequest\x18\x05 \x01(\bR\arequest\"\xcc\x04\n" +
+	"\arequest\x18\x05 \x01(\bR\arequest\x12\x10\n" +
+	"\x03sum\x18\x06 \x01(\x04R\x03sum\"\xf3\x04\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -763,7 +782,8 @@ const file_v1_job_proto_rawDesc = "" +
 	"\aversion\x18d \x01(\tR\aversion\x12F\n" +
 	"\n" +
 	"attributes\x18e \x03(\v2&.fanfold.v1.JobOptions.AttributesEntryR\n" +
-	"attributes\x1a:\n" +
+	"attributes\x12%\n" +
+	"\x0ewaiting_sender\x18j \x01(\tR\rwaitingSender\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +

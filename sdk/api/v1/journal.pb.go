@@ -84,8 +84,12 @@ type JournalExcerpt struct {
 	Entries []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	Running []uint64               `protobuf:"varint,5,rep,packed,name=running,proto3" json:"running,omitempty"` // the calls that have not finished, ascending; from release 0.5
 	// A step that has begun and is not recorded. It must become the next entry. From release 0.6.
-	Begun         *JournalEntry     `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`
-	Signals       []*BufferedSignal `protobuf:"bytes,7,rep,name=signals,proto3" json:"signals,omitempty"` // the oldest of the job; see JournalWrite.signal_window
+	Begun   *JournalEntry     `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`
+	Signals []*BufferedSignal `protobuf:"bytes,7,rep,name=signals,proto3" json:"signals,omitempty"` // the oldest of the job; see JournalWrite.signal_window
+	// From cluster version 8:
+	HasReceipts   bool `protobuf:"varint,10,opt,name=has_receipts,json=hasReceipts,proto3" json:"has_receipts,omitempty"`       // a rewind has removed messages that were sent; see JournalRef.receipt
+	Resend        bool `protobuf:"varint,11,opt,name=resend,proto3" json:"resend,omitempty"`                                    // as in the RetryJobRequest of that rewind
+	MessageWaited bool `protobuf:"varint,12,opt,name=message_waited,json=messageWaited,proto3" json:"message_waited,omitempty"` // the next step is a message that has waited at a limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +171,27 @@ func (x *JournalExcerpt) GetSignals() []*BufferedSignal {
 		return x.Signals
 	}
 	return nil
+}
+
+func (x *JournalExcerpt) GetHasReceipts() bool {
+	if x != nil {
+		return x.HasReceipts
+	}
+	return false
+}
+
+func (x *JournalExcerpt) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
+}
+
+func (x *JournalExcerpt) GetMessageWaited() bool {
+	if x != nil {
+		return x.MessageWaited
+	}
+	return false
 }
 
 // BufferedSignal is a signal that no step has received yet.
@@ -720,7 +745,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"fanfold.v1\x1a\fv1/job.proto\";\n" +
 	"\vJournalCase\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"\xfc\x01\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\"\xde\x02\n" +
 	"\x0eJournalExcerpt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
@@ -728,7 +753,11 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x18\n" +
 	"\arunning\x18\x05 \x03(\x04R\arunning\x12.\n" +
 	"\x05begun\x18\x06 \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begun\x124\n" +
-	"\asignals\x18\a \x03(\v2\x1a.fanfold.v1.BufferedSignalR\asignals\"P\n" +
+	"\asignals\x18\a \x03(\v2\x1a.fanfold.v1.BufferedSignalR\asignals\x12!\n" +
+	"\fhas_receipts\x18\n" +
+	" \x01(\bR\vhasReceipts\x12\x16\n" +
+	"\x06resend\x18\v \x01(\bR\x06resend\x12%\n" +
+	"\x0emessage_waited\x18\f \x01(\bR\rmessageWaited\"P\n" +
 	"\x0eBufferedSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +

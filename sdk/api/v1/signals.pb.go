@@ -39,7 +39,10 @@ type SendSignalRequest struct {
 	By        string                 `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`      // the sender, as free text
 	// The signal is a request, whose reply AwaitReply returns. Its key is remembered until 24 hours
 	// after the outcome; without one the call is not safe to retry. From cluster version 6.
-	Request       bool `protobuf:"varint,11,opt,name=request,proto3" json:"request,omitempty"`
+	Request bool `protobuf:"varint,11,opt,name=request,proto3" json:"request,omitempty"`
+	// Set by durable functions: a checksum of the message. A repetition of key with another sum is
+	// rejected. Ignored before cluster version 8.
+	Sum           uint64 `protobuf:"varint,12,opt,name=sum,proto3" json:"sum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +152,13 @@ func (x *SendSignalRequest) GetRequest() bool {
 		return x.Request
 	}
 	return false
+}
+
+func (x *SendSignalRequest) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
 }
 
 type SendSignalResponse struct {
@@ -431,7 +441,7 @@ var File_v1_signals_proto protoreflect.FileDescriptor
 const file_v1_signals_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/signals.proto\x12\n" +
-	"fanfold.v1\"\x8e\x02\n" +
+	"fanfold.v1\"\xa0\x02\n" +
 	"\x11SendSignalRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +
@@ -444,7 +454,8 @@ const file_v1_signals_proto_rawDesc = "" +
 	"\x03key\x18\t \x01(\tR\x03key\x12\x0e\n" +
 	"\x02by\x18\n" +
 	" \x01(\tR\x02by\x12\x18\n" +
-	"\arequest\x18\v \x01(\bR\arequest\"p\n" +
+	"\arequest\x18\v \x01(\bR\arequest\x12\x10\n" +
+	"\x03sum\x18\f \x01(\x04R\x03sum\"p\n" +
 	"\x12SendSignalResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
