@@ -176,6 +176,7 @@ func (features) StepCleared(t *kernel.Tx, j *job.Job, i uint32) {
 // FunctionRerun is called when a retry is about to run a durable function again.
 func (features) FunctionRerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	journal.Rerun(t, j, i, action)
+	journal.FinishRewind(t, j, i)
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.

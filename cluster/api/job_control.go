@@ -86,7 +86,13 @@ func (s *server) RetryJob(
 			}
 			a, index, err := s.proposeJobCommand(ctx, eng, "retrying a job",
 				&fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
-			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index, FromEntry: c.From.GetEntry(), Note: note}, err
+			res := &apiv1.RetryJobResponse{
+				State: a.State.String(), Index: index, FromEntry: c.From.GetEntry(), Note: note,
+			}
+			if a.Job != id {
+				res.Resumed = a.Job.String()
+			}
+			return res, err
 		})
 }
 

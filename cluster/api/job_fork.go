@@ -114,7 +114,7 @@ func (s *server) prepareFork(
 	return f, namespace, v.Index(), nil
 }
 
-// prepareRetry finds the journal entry that a retry starts from. Without one, it returns a warning
+// prepareRetry finds the journal entry that a retry starts from, if any. It returns a warning
 // if the retry needs one.
 func (s *server) prepareRetry(id fsm.JobID, from string) (cut *fsmpb.JournalCut, note string, err error) {
 	v := s.host.Machine().View()
@@ -123,8 +123,10 @@ func (s *server) prepareRetry(id fsm.JobID, from string) (cut *fsmpb.JournalCut,
 		note, _ = v.RetryNote(id) // the retry itself reports a damaged job
 		return nil, note, nil
 	}
-	cut, err = v.JournalCut(id, from)
-	return cut, "", err
+	if cut, err = v.JournalCut(id, from); err == nil {
+		note, err = v.RewindNote(id, cut)
+	}
+	return cut, note, err
 }
 
 var _ = declare("PreviewRerun", policy{roles: authz.Operate, scope: authz.Namespace})

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,7 +23,7 @@ func entryLabel(name string, occurrence uint64) string {
 }
 
 // JournalCut finds the entry that a user names as NUMBER, NAME or NAME#OCCURRENCE, optionally after
-// "STEP:". The step that is failing counts as the next entry.
+// "STEP:". The step that has begun counts as the next entry.
 func (v View) JournalCut(id record.JobID, from string) (cut *fsmpb.JournalCut, err error) {
 	defer record.Catch(&err)
 	j, g, _, err := v.function(id, "")
@@ -70,7 +69,7 @@ func (v View) findEntries(ref record.TaskRef, h *job.Journal, text string) (numb
 			numbers = append(numbers, n)
 		}
 	}
-	if f := h.Failing; f != nil && matches(f.Name, f.Occurrence) {
+	if f := h.BegunStep(); f != nil && matches(f.Name, f.Occurrence) {
 		numbers = append(numbers, h.Count+1)
 	}
 	return numbers
@@ -89,29 +88,12 @@ func (v View) startOf(ref record.TaskRef, h *job.Journal, n uint64) uint64 {
 	return max(n, min(h.Run, 1)+1) // the input stays
 }
 
-// RetryPlanFrom is RetryPlan for a retry from a journal entry.
-func (v View) RetryPlanFrom(id record.JobID, from string) (plan []RerunStep, partial bool, err error) {
-	defer record.Catch(&err)
-	if plan, partial, err = v.RetryPlan(id); err != nil || from == "" {
-		return plan, partial, err
-	}
-	cut, err := v.JournalCut(id, from)
-	if err != nil {
-		return nil, false, err
-	}
-	j, g, i, _ := v.function(id, cut.Step)
-	if r := j.MayRetryFrom(v.Disk, g, i); r != nil {
-		return nil, false, r
-	}
-	plan[i].Why = v.describeCut(j.Ref(i), cut)
-	if plan[i].Action == dag.RerunRepeat {
-		plan[i].Why += ", or from the first one that was compensated"
-	}
-	return plan, partial, nil
-}
-
 func (v View) describeCut(ref record.TaskRef, cut *fsmpb.JournalCut) string {
-	count := job.ReadJournal(v.Disk, ref).Count
+	h := job.ReadJournal(v.Disk, ref)
+	count := h.Count
+	if begun := h.BegunStep(); cut.Entry > count && begun != nil {
+		return "it forgets that step " + entryLabel(begun.Name, begun.Occurrence) + " has begun"
+	}
 	if cut.Entry > count {
 		return "it continues after its last entry"
 	}
@@ -137,10 +119,18 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 	if g.Rerun(j.History(v.Disk, g))[ref.Step] == dag.RerunReset {
 		return ""
 	}
-	kept := v.firstUndoable(ref, h) - 1
+	kept := h.FirstUndoable(v.Disk, ref) - 1
 	retries, lastFailed := kept < h.Count || len(h.Running) > 0 || h.Failing != nil, ""
+	descended := false
 	for n := uint64(1); n <= kept; n++ {
-		switch e := job.ReadEntry(v.Disk, ref, n); {
+		e := job.ReadEntry(v.Disk, ref, n)
+		if !descended && e.Kind == job.EntryCall && e.Err != nil && strings.Contains(message, e.Err.Message) {
+			descended = true // into one call only, which limits the work
+			if note := v.retryNoteOfCall(j, e); note != "" {
+				return note
+			}
+		}
+		switch {
 		case e.Err == nil:
 		case n == kept && e.RetriedIfLast(), e.Kind == job.EntryCall && !e.Copied && (e.HandledBy == 0 || e.HandledBy > kept):
 			retries = true
@@ -166,19 +156,11 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 	case lastFailed != "":
 		return lastFailed
 	}
-	return "a plain retry replays the recorded results, and fails again unless the code has changed: `fanfold job retry --from ENTRY` runs entries again"
+	return noteOfReplay
 }
 
-// firstUndoable returns the first entry whose effect a compensation undoes, or the one after the last.
-func (v View) firstUndoable(ref record.TaskRef, h *job.Journal) uint64 {
-	first := h.Count + 1
-	for n := h.Count; n > 0 && h.Undoable > 0; n-- {
-		if e := job.ReadEntry(v.Disk, ref, n); e.Undoable && e.Finished() {
-			first = min(first, cmp.Or(e.Undoes, n))
-		}
-	}
-	return first
-}
+const noteOfReplay = "a plain retry replays the recorded results, and fails again unless the code has changed: " +
+	"`fanfold job retry --from ENTRY` runs entries again"
 
 // forkCut returns the entry that a fork starts from, or nil if from names no entry but a step.
 func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut, error) {
@@ -195,7 +177,7 @@ func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut
 		return nil, r
 	}
 	ref, history := j.Ref(i), j.History(v.Disk, g)
-	undoable := v.firstUndoable(ref, h)
+	undoable := h.FirstUndoable(v.Disk, ref)
 	switch {
 	case newInput && h.Run > 0:
 		return nil, refusal.New(refusal.CodeInvalid,

@@ -67,6 +67,10 @@ type Journal struct {
 	// be deleted. They count in Bytes, QueuedBytes and Undoable until then.
 	Leftover uint64
 
+	// RewindTo is the first entry that the job's next retry removes, or 0. A called function keeps it
+	// until its parent resumes it. It is 0 before meta.VersionRewind.
+	RewindTo uint64
+
 	// Begun is a step that has run since the last entry without failing for good or being recorded, and
 	// so may have had its effect. It is nil before meta.VersionBegunSteps; see BegunStep.
 	Begun *StepID
@@ -131,6 +135,7 @@ const (
 // From cluster version 8, a header may end with sections, each after its tag, in ascending order.
 const (
 	sectionBegun        = 1
+	sectionRewind       = 2
 	sectionHeldInStep   = 8
 	sectionSignalWindow = 9
 )
@@ -206,6 +211,10 @@ func (h *Journal) Encode() []byte {
 		e.Str(x.Name)
 		e.Uint(x.Occurrence)
 	}
+	if h.RewindTo != 0 {
+		e.Byte(sectionRewind)
+		e.Uint(h.RewindTo)
+	}
 	if x := h.Hold; x != nil && x.InStep {
 		e.Byte(sectionHeldInStep)
 		e.Uint(x.MeantFor)
@@ -242,6 +251,8 @@ func DecodeJournal(b []byte) *Journal {
 		switch d.Byte() {
 		case sectionBegun:
 			h.Begun = &StepID{Name: d.Str(), Occurrence: d.Uint()}
+		case sectionRewind:
+			h.RewindTo = d.Uint()
 		case sectionHeldInStep:
 			if d.Bad = h.Hold == nil; !d.Bad {
 				h.Hold.InStep = true

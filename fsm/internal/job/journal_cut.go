@@ -1,9 +1,12 @@
 package job
 
 import (
+	"cmp"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // MaxCopiedBytes limits the entries that a fork takes over, which one log entry copies.
@@ -29,4 +32,15 @@ func (j *Job) MayRetryFrom(r Reader, g *dag.Graph, step uint32) *refusal.Refusal
 	default:
 		return refusal.New(refusal.CodeConflict, "a retry does not run function %s again: fork the job from that entry instead", name)
 	}
+}
+
+// FirstUndoable returns the first entry whose effect a compensation undoes, or the one after the last.
+func (h *Journal) FirstUndoable(r Reader, ref record.TaskRef) uint64 {
+	first := h.Count + 1
+	for n := h.Count; n > 0 && h.Undoable > 0; n-- {
+		if e := ReadEntry(r, ref, n); e.Undoable && e.Finished() {
+			first = min(first, cmp.Or(e.Undoes, n))
+		}
+	}
+	return first
 }

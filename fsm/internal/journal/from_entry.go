@@ -20,6 +20,14 @@ func RetryJob(t *kernel.Tx, c *fsmpb.RetryJob) txn.Answer {
 		return manage.RetryJob(t.Core(), c)
 	}
 	j := t.Lookup(c.Job)
+	if j != nil && t.Since(meta.VersionRewind) {
+		return rewind(t, j, c)
+	}
+	return retryFromV7(t, j, c)
+}
+
+// retryFromV7 is RetryJob before meta.VersionRewind. j may be nil.
+func retryFromV7(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	if j == nil || j.MayRetry() != nil {
 		return manage.RetryJob(t.Core(), c)
 	}

@@ -24,14 +24,7 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	if j == nil {
 		return txn.UnknownJob(c.Job)
 	}
-	r := j.MayRetry()
-	if r == nil && t.Since(meta.VersionRerun) {
-		r = MayRetryChild(t, j)
-	}
-	if r == nil {
-		r = mayReopen(t, j)
-	}
-	if r != nil {
+	if r := MayRetry(t, j); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if t.Since(meta.VersionFamilyRetry) {
@@ -39,6 +32,18 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	}
 	reopen(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// MayRetry returns the refusal that RetryJob would give, or nil.
+func MayRetry(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	r := j.MayRetry()
+	if r == nil && t.Since(meta.VersionRerun) {
+		r = MayRetryChild(t, j)
+	}
+	if r == nil {
+		r = mayReopen(t, j)
+	}
+	return r
 }
 
 // Reopen is the retry of a child job by its parent. The child may even have succeeded, if the

@@ -109,6 +109,8 @@ const (
 
 	VersionRaisedAttempts = Version7 // FailTask.max_attempts
 
+	VersionRewind = Version8 // a held job or a called function can be retried from an entry
+
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 	VersionSignalBatches = Version8 // a write may consume buffered signals, and a wait for one signal may gain cases
 	VersionExtraSlots    = Version8 // SetPrefetch.slots

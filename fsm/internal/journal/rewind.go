@@ -1,0 +1,111 @@
+package journal
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/undo"
+)
+
+// rewind carries out a manage.Rewind. The answer names the job that runs first.
+//
+// A job that has ended is cut when it is reopened, because the retry rule must still see which entries
+// were compensated. For a called function, that is when its parent has reached the call again.
+func rewind(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
+	plan, r := manage.PlanRewind(t, j, c.From)
+	if r == nil && plan.Root != nil {
+		r = manage.MayRetry(t.Core(), plan.Root)
+	}
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	for _, cut := range plan.Cuts {
+		f := function{t, cut.Job, cut.Job.Ref(cut.Step)}
+		h := f.header()
+		if plan.Root == nil {
+			f.rewindUnfinished(h, cut)
+			return txn.Answer{Job: j.ID, State: j.State}
+		}
+		h.RewindTo = cut.Keep + 1
+		f.save(h)
+	}
+	return manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: plan.Root.ID[:]})
+}
+
+// FinishRewind follows Rerun, and makes the cut that a rewind has asked for.
+func FinishRewind(t *kernel.Tx, j *job.Job, i uint32) {
+	if !t.Since(meta.VersionRewind) {
+		return
+	}
+	f := function{t, j, j.Ref(i)}
+	if h := f.header(); h.RewindTo != 0 {
+		f.cut(h, h.RewindTo-1)
+		f.reopen(h)
+	}
+}
+
+// cut is truncate for a rewind, and has the same precondition.
+func (f function) cut(h *job.Journal, keep uint64) {
+	f.truncate(h, keep, true)
+	h.RewindTo = 0
+	h.Begun = nil
+	h.Failing = nil
+	payload.DropCheckpoints(f.t.Core(), f.ref, f.task())
+}
+
+// rewindUnfinished cuts the journal of a function that is in RETRY or PENDING. Its job does not end
+// in between, so nothing is compensated, and its key, its inbox and its earlier calls stay.
+func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
+	var removed []*job.Job
+	for n := h.Count; n > cut.Keep; n-- {
+		f.t.Spend(txn.KeyCost)
+		if child := workflow.Child(f.t.Core(), f.link(n)); child != nil {
+			removed = append(removed, child)
+		}
+	}
+	var reopened []uint64
+	f.t.TallyOut(f.j)
+	f.cut(h, cut.Keep)
+	for n := uint64(1); n <= h.Count; n++ {
+		if f.entry(n).HandledBy > h.Count || cut.Resumes && n == h.Count {
+			f.reopenIfUnhandled(h, n)
+			reopened = append(reopened, n)
+		}
+	}
+	f.t.TallyIn(f.j)
+	slices.Sort(h.Running)
+	h.ID = f.t.Index
+	h.AwaitsRoom = false
+	f.unlist(h)
+	f.save(h)
+	f.restart()
+	for _, child := range removed {
+		undo.In(f.t).DiscardCall(child)
+	}
+	f.resumeCalls(reopened)
+}
+
+// restart queues a function that is in RETRY or PENDING, with all of its attempts.
+func (f function) restart() {
+	tk := f.task()
+	tk.Attempts = 0
+	if tk.State == record.TaskRetry {
+		f.t.ClearTimer(tk.Due, record.DutyTask, f.ref)
+		tk.FirstLeaseMS = 0
+		lease.FireRetry(f.t.Core(), f.ref)
+		return
+	}
+	lease.DequeueTask(f.t.Core(), f.j, f.ref, tk) // its timer may be that of the retry deadline
+	tk.FirstLeaseMS = 0
+	lease.EnqueueTask(f.t.Core(), f.j, f.ref, tk)
+	f.j.Touch(f.ref.Step)
+}

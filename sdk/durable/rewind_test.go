@@ -1,0 +1,137 @@
+package durable_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/durable"
+)
+
+func TestRewind_HeldJobKeepsItsKeyInboxCallsAndCompensations(t *testing.T) {
+	inWorld(t, func(w *world) {
+		refund := w.task("refund")
+		gift := durable.Define("gift", func(ctx context.Context, _ int) (int, error) {
+			durable.Compensate(ctx, "gift", refund, "gift")
+			w.step(ctx, "gift")
+			return 0, nil
+		})
+		version := func(bad bool) *sdk.Task[int, int] {
+			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+				durable.Compensate(ctx, "charge", refund, "charge")
+				w.step(ctx, "charge")
+				early := durable.Start(ctx, nap, 1)
+				if bad && durable.Changed(ctx, "gift") {
+					durable.Start(ctx, nap, 60)
+					_, _ = durable.Call(ctx, gift, 0)
+				}
+				n, _ := durable.Receive(ctx, proceed, 0)
+				minutes, _ := early.Get(ctx)
+				w.step(ctx, fmt.Sprint("ship", n+minutes))
+				return 0, errDeclined
+			})
+		}
+		worker := w.serve(version(true), gift)
+		job := submit(w, version(true), 0, keyA)
+		time.Sleep(time.Second)
+		if err := w.Client().RetryFrom(w.ctx, job.ID(), "4"); !errors.Is(err, sdk.ErrNotEnded) {
+			w.Errorf("rewinding a job that is not stuck: %v", err)
+		}
+		w.must(worker.Stop())
+		w.serve(version(false), refund)
+		w.send(job.ID(), 7)
+		time.Sleep(time.Second)
+		w.wantHeld(job.ID(), "entry 4")
+		removed := w.journal(job.ID()).Entries[4].Job
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "4"))
+		if submit(w, version(false), 0, keyA).ID() != job.ID() || w.state(removed) != "CANCELED" {
+			w.Error("the job has lost its key, or the removed call continues")
+		}
+		wantFailure(w, job)
+		w.wantEffects("charge gift refund:gift ship8 refund:charge")
+	})
+}
+
+func TestRewind_DropsAStepThatHasBegun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		pay := func(how string, err error) *sdk.Task[int, int] {
+			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+				w.step(ctx, "quote")
+				return durable.Step(ctx, how, func(ctx context.Context) (int, error) {
+					w.note(ctx, how)
+					return sdk.Info(ctx).Attempt, sdk.RetryAfter(err, 1000*time.Hour)
+				})
+			})
+		}
+		card := pay("card", errDeclined)
+		worker := w.serve(card)
+		job := submit(w, card, 0)
+		time.Sleep(time.Second)
+		w.must(worker.Stop())
+		w.serve(pay("wire", nil))
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "card"))
+		wantResult(w, job, 1)
+		w.wantEffects("quote card wire")
+	})
+}
+
+func TestRewind_CalledFunctionResumesItsFamily(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var up atomic.Bool
+		child := durable.Define("child", func(ctx context.Context, _ int) (int, error) {
+			w.step(ctx, "charge")
+			n, err := durable.Step(ctx, "ship", func(ctx context.Context) (int, error) {
+				if !up.Load() {
+					return 0, sdk.Permanent(errDeclined)
+				}
+				w.note(ctx, "ship")
+				return 5, nil
+			})
+			if err != nil {
+				w.step(ctx, "alert")
+			}
+			return n, err
+		})
+		middle := durable.Define("middle", func(ctx context.Context, _ int) (int, error) {
+			w.step(ctx, "reserve")
+			n, err := durable.Call(ctx, child, 0)
+			if err != nil {
+				w.step(ctx, "page")
+			}
+			return n, err
+		})
+		refund := w.task("refund")
+		top := durable.Define("top", func(ctx context.Context, saga bool) (int, error) {
+			if saga {
+				durable.Compensate(ctx, "middle", refund, "")
+			}
+			return durable.Call(ctx, middle, 0)
+		})
+		w.serve(top, middle, child, refund)
+		childOf := func(id string, call int) string {
+			return w.journal(w.journal(id).Entries[call].Job).Entries[1].Job
+		}
+		job := submit(w, top, false)
+		wantFailure(w, job)
+		called := childOf(job.ID(), 0)
+		if e, _ := w.Client().Explain(w.ctx, job.ID()); !strings.Contains(e.String(), called+" --from 2") {
+			w.Errorf("the explanation is %v", e)
+		}
+		up.Store(true)
+		w.must(w.Client().RetryFrom(w.ctx, called, "ship"))
+		wantResult(w, job, 5)
+		w.wantEffects("reserve charge alert page ship")
+
+		up.Store(false)
+		saga := submit(w, top, true)
+		wantFailure(w, saga)
+		if err := w.Client().RetryFrom(w.ctx, childOf(saga.ID(), 1), "ship"); !errors.Is(err, sdk.ErrConflict) {
+			w.Errorf("rewinding a call that was compensated: %v", err)
+		}
+	})
+}
