@@ -60,7 +60,7 @@ var commands = []command{
 	// Reports about tasks.
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
 	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems).since(meta.VersionItems),
-	row(inOrder, (*fsmpb.Command).GetFailTask, journal.FailTask),
+	row(inOrder, (*fsmpb.Command).GetFailTask, journal.FailOrWait),
 	row(inOrder, (*fsmpb.Command).GetReleaseTask, journal.ReleaseTask),
 	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),

@@ -46,12 +46,14 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 	if o.Unique != nil && t.Since(meta.VersionQueueRules) {
 		from = unique.In(t).Origin(c, o.Unique, from)
 	}
-	if from != txn.FromCluster {
-		if r := queues.In(t).OverBudget(c, from); r != nil {
-			return txn.Answer{Refusal: r}, true
+	r := checkQuotas(t, c, o, from)
+	var useExemption func(record.JobID)
+	if r != nil && r.Code == CodeOverBudget {
+		if useExemption = journal.QuotaExemption(t, c.Namespace, o); useExemption != nil {
+			r = checkQuotas(t, c, o, txn.FromFunction)
 		}
 	}
-	if r := namespaces.In(t).Admit(c, o, from); r != nil {
+	if r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
 	if r := submit.CheckTimes(t.Core(), c, o); r != nil {
@@ -76,7 +78,20 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 			return a, true
 		}
 	}
+	if useExemption != nil {
+		useExemption(id)
+	}
 	return txn.Answer{}, false
+}
+
+// checkQuotas applies the quotas of the cluster, the queue and the namespace to a submission.
+func checkQuotas(t *kernel.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *Refusal {
+	if from != txn.FromCluster {
+		if r := queues.In(t).OverBudget(c, from); r != nil {
+			return r
+		}
+	}
+	return namespaces.In(t).Admit(c, o, from)
 }
 
 // JobCreated is called when a job has its record and has not started yet.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
@@ -35,6 +34,7 @@ func init() {
 	link.StepOptions = stepOptions
 	link.Address = addressOf
 	link.Send = sendFromStep
+	link.ReadReceipt = readReceipt
 	link.Refusal = func(code, message string) error { return apiError(&apiv1.ErrorInfo{Code: code, Message: message}) }
 	link.ReadValue = func(ctx context.Context, client any, q *apiv1.ReadValueRequest) ([]byte, error) {
 		return client.(*Client).readAll(ctx, q)
@@ -147,42 +147,6 @@ func addressOf(ctx context.Context, to any, signal string) (_ string, input *rep
 	q := &apiv1.SendSignalRequest{Name: signal}
 	to.(Recipient)(q)
 	return fmt.Sprintf("%s/%s/%s/%s/%s", q.Id, q.JobKey, q.Workflow, q.Unique, q.Subject), nil, nil
-}
-
-// finalCodes are the rejections of a send that its function handles. Others, such as a full inbox or
-// a wrong token, may pass.
-var finalCodes = []string{"NOT_FOUND", "CONFLICT", "EXISTS", "INVALID"}
-
-func sendFromStep(ctx context.Context, to any, q *apiv1.SendSignalRequest) (id string, err error) {
-	c := ClientOf(ctx)
-	q.Namespace = c.cfg.Namespace
-	start, submits := to.(*starter)
-	if submits { // another attempt must find the same job
-		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), submitFunc(func(s *submitSettings) {
-			if s.job.Key == "" && s.job.Id == "" && (q.Name == "" || s.job.Options.GetUnique() == nil) {
-				s.job.Key = q.Key
-			}
-		}))}
-		to = start
-	}
-	switch {
-	case q.Name == "":
-		var job *jobHandle
-		if job, err = submit(ctx, c, start.unit, start.in, start.opts); err == nil {
-			id = job.id
-		}
-	case len(q.Value) > wire.MaxInline:
-		text := fmt.Sprintf("the value has %d bytes, the limit is %d", len(q.Value), wire.MaxInline)
-		return "", Permanent(&replay.RefusedError{Code: "TOO_LARGE", Text: text})
-	default:
-		id, err = to.(Callee).sendRequest(ctx, c, q)
-	}
-	for _, code := range finalCodes {
-		if errors.Is(err, kinds[code]) {
-			return "", Permanent(&replay.RefusedError{Code: code, Text: err.Error()})
-		}
-	}
-	return id, err
 }
 
 func dryFunctions(units any) (map[string]link.Function, error) {

@@ -93,6 +93,7 @@ func (s *starter) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSigna
 			set.fail("OrStart: %w: a submission carries one signal or request: remove WithSignal", ErrInvalid)
 		}
 		set.job.Signal = &apiv1.JobSignal{Name: q.Name, Value: q.Value, Key: q.Key, By: q.By, Request: q.Request}
+		set.job.Signal.Sum = q.Sum
 		sent = &set.sent
 	})
 	if _, err := submit(ctx, c, s.unit, s.in, append(slices.Clip(s.opts), attach)); err != nil {

@@ -188,6 +188,9 @@ func failure(err error) *apiv1.Failure {
 	if code, details := identify(err, declaredErrors()); code != "" {
 		f.Error.Type, f.Error.Details = code, details
 	}
+	if limit := (*limitError)(nil); errors.As(err, &limit) {
+		limit.describe(f.Error)
+	}
 	var p *PanicError
 	if errors.As(err, &p) {
 		f.Error.Stack = clip(string(p.Stack), maxErrorStack)

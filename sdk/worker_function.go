@@ -84,7 +84,7 @@ func functionHandler(h Handler) Handler {
 
 // failureOf completes the failure of a function's attempt with the step that has caused it.
 func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
-	if !failure.Snooze && failure.RateLimitedMs == 0 {
+	if !failure.Snooze && failure.RateLimitedMs == 0 || failure.Error.GetType() == errorMessageWaits {
 		failure.Step = f.failedStep
 	}
 }

@@ -79,7 +79,10 @@ func (s *server) RetryJob(
 			if err != nil {
 				return nil, err
 			}
-			c := &fsmpb.RetryJob{Job: id[:]}
+			if err := s.checkResend(q); err != nil {
+				return nil, err
+			}
+			c := &fsmpb.RetryJob{Job: id[:], Resend: q.GetResend()}
 			var note string
 			if c.From, note, err = s.prepareRetry(id, q.GetFrom()); err != nil {
 				return nil, err
@@ -94,6 +97,16 @@ func (s *server) RetryJob(
 			}
 			return res, err
 		})
+}
+
+func (s *server) checkResend(q *apiv1.RetryJobRequest) error {
+	switch {
+	case !q.GetResend():
+		return nil
+	case q.GetFrom() == "":
+		return convert.Invalid("resend needs an entry to retry from")
+	}
+	return s.requireVersion(fsm.VersionMessages, "sending changed messages"+needsUpgrade)
 }
 
 var _ = declare("StartJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})

@@ -32,6 +32,7 @@ func (s *server) SendSignal(
 				Namespace: namespace, Name: q.GetName(), JobKey: q.GetJobKey(), Unique: q.GetUnique(), Workflow: q.GetWorkflow(),
 				Subject: q.GetSubject(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Request: q.GetRequest(),
 			}
+			c.Sum = s.messageSum(q.GetSum())
 			fillSignalDefaults(ctx, c)
 			if q.GetId() != "" {
 				id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -90,13 +91,21 @@ func fillSignalDefaults(ctx context.Context, c *fsmpb.SendSignal) {
 	}
 }
 
+// messageSum returns the checksum to propose for the message of a function.
+func (s *server) messageSum(sum uint64) uint64 {
+	if s.host.Machine().Version() < fsm.VersionMessages {
+		return 0
+	}
+	return sum
+}
+
 // submitWithSignal submits a job and sends it a signal in one entry.
 func (s *server) submitWithSignal(
 	ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult,
 ) {
 	c := &fsmpb.SendSignal{
 		Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job,
-		Request: q.GetRequest(),
+		Request: q.GetRequest(), Sum: s.messageSum(q.GetSum()),
 	}
 	fillSignalDefaults(ctx, c)
 	if c.Key == "" {

@@ -189,6 +189,9 @@ func writeValue(w io.Writer, v *fsm.View, j *fsm.JobView, q *apiv1.ReadValueRequ
 		}
 		return convert.Refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 	case *apiv1.ReadValueRequest_Journal:
+		if name := what.Journal.GetReceipt(); name != "" {
+			return v.JournalReceipt(w, j.ID, what.Journal.GetStep(), name)
+		}
 		return v.JournalValue(w, j.ID, what.Journal.GetStep(), what.Journal.GetNumber())
 	case *apiv1.ReadValueRequest_Graph:
 		return v.JobGraph(w, j.ID)

@@ -24,7 +24,9 @@ func changeInput(ctx context.Context, api apiv1connect.FanfoldHandler, form url.
 }
 
 func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	_, err := call(ctx, api.RetryJob, &apiv1.RetryJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("entry")})
+	_, err := call(ctx, api.RetryJob, &apiv1.RetryJobRequest{
+		Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("entry"), Resend: form.Has("resend"),
+	})
 	return "", err
 }
 

@@ -173,7 +173,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *ref
 			return r
 		}
 	}
-	if n.Rate == 0 || from != txn.FromCaller || len(o.GetScheduleId()) > 0 {
+	if n.Rate == 0 || from == txn.FromWebhook || len(o.GetScheduleId()) > 0 {
 		return nil
 	}
 	return t.checkRate(n)

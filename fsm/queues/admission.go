@@ -177,8 +177,9 @@ func (t Tx) setQuotaAndRetention(q *dispatch.Queue, c *fsmpb.SetQueue) {
 	t.SaveControl(q)
 }
 
-// Spares reports whether a submission is a webhook message that fits within quota b plus the
-// headroom for messages, given usage n.
+// Spares reports whether a submission is the message of a webhook or function that fits within
+// quota b plus the headroom for messages, given usage n.
 func Spares(b *dispatch.Quota, n dispatch.Usage, from txn.Origin) bool {
-	return from == txn.FromWebhook && (b.Jobs == 0 || n.Jobs < b.Jobs+SpareJobs) && (b.Bytes == 0 || n.Bytes < b.Bytes+SpareBytes)
+	return (from == txn.FromWebhook || from == txn.FromFunction) &&
+		(b.Jobs == 0 || n.Jobs < b.Jobs+SpareJobs) && (b.Bytes == 0 || n.Bytes < b.Bytes+SpareBytes)
 }

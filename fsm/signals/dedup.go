@@ -27,12 +27,15 @@ func (t Tx) remember(key string, h record.KeyHash) { t.rememberIn("", key, h) }
 // rememberIn is like remember, for a key that is not tied to one job's ID. It records the
 // namespace, so that deleting the namespace deletes the key.
 func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
-	if key == "" {
-		return
+	if key != "" {
+		t.storeDedup(h, dedupRecord{namespace: namespace})
 	}
-	until := t.Now + keptMS
-	t.Set(keyDedup(h), dedupRecord{until: until, namespace: namespace}.encode())
-	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+}
+
+func (t Tx) storeDedup(h record.KeyHash, o dedupRecord) {
+	o.until = t.Now + keptMS
+	t.Set(keyDedup(h), o.encode())
+	t.SetTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 }
 
 // dedupRecord is the record of a deduplication key that has been used.
@@ -41,6 +44,7 @@ type dedupRecord struct {
 	job   record.JobID // for signal-with-start: the job that got the signal; otherwise zero
 
 	namespace string // see rememberIn
+	sum       uint64 // see sendChecked; only with a namespace
 }
 
 func (o dedupRecord) encode() []byte {
@@ -51,6 +55,9 @@ func (o dedupRecord) encode() []byte {
 	}
 	if o.namespace != "" {
 		e.Str(o.namespace)
+	}
+	if o.sum != 0 {
+		e.Uint(o.sum)
 	}
 	return e
 }
@@ -63,6 +70,9 @@ func decodeDedup(b []byte) (o dedupRecord) {
 	}
 	if len(d.B) > 0 {
 		o.namespace = d.Str()
+	}
+	if len(d.B) > 0 {
+		o.sum = d.Uint()
 	}
 	d.End()
 	return o

@@ -59,10 +59,15 @@ func (t Tx) JobEnded(j *job.Job) {
 	consumed := j.State == record.JobSuccess && t.putBackInterrupted(j)
 	t.abandonConsumed(j)
 	in := t.inbox(j)
+	direct := t.setAsideDirect(j, in)
 	// Start no successor if the job consumed no signal and received none beyond those it started
 	// with: the successor would do the same, forever.
 	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) && !t.onlyLateSignals(j, in) {
 		t.startNext(j, in)
+	}
+	if direct.count() > 0 {
+		t.moveSignals(direct, in)
+		t.saveInbox(j, in)
 	}
 	t.dropBuffered(j)
 }

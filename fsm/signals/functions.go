@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -101,12 +102,31 @@ func (t Tx) AwaitRequest(j *job.Job, function record.TaskRef, id record.KeyHash)
 // come with a submission. Their senders meant this job: a late "cancel" must not start another order.
 func (t Tx) onlyLateSignals(j *job.Job, in *inbox) bool {
 	mayStart := func(q queue) bool { return q.plainFrom == 0 || q.first < q.plainFrom }
-	strict := func(i dag.StepID) bool { return job.ReadJournal(t, j.Ref(uint32(i))).Strict }
-	return !slices.ContainsFunc(in.queues, mayStart) && slices.ContainsFunc(j.Plan.Graph.FunctionSteps(), strict)
+	return !slices.ContainsFunc(in.queues, mayStart) && t.isStrict(j)
 }
 
-// stepKeyPrefix starts the keys that the SDK derives from a step of a function.
-const stepKeyPrefix = "~step/"
+// sendChecked is sendFromStep for a signal or request with a checksum. Its function may have sent it
+// without recording that, and may have other code or data by now.
+func (t Tx) sendChecked(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) (a txn.Answer) {
+	h := dedupHash(c.Namespace, c.Name, "", c.Key)
+	switch earlier, repeated := t.repeated(c.Key, h, 0); {
+	case repeated && earlier.sum != 0 && earlier.sum != c.Sum:
+		return txn.Reject(refusal.CodeStale, "another message was sent with this key")
+	case repeated && c.Request: // also when its outcome has expired
+		id, r := t.requestID(c)
+		return txn.Answer{Existing: true, Request: id, Refusal: r}
+	case repeated:
+		return txn.Answer{Existing: true}
+	case c.Request:
+		a = t.sendRequest(c, l, from)
+	default:
+		a = t.route(c, "", l, from)
+	}
+	if a.Refusal == nil {
+		t.storeDedup(h, dedupRecord{namespace: c.Namespace, sum: c.Sum})
+	}
+	return a
+}
 
 // sendFromStep deduplicates a signal by its key alone. The step may be repeated when its address leads
 // to another job, or to none.

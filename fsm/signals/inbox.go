@@ -25,6 +25,8 @@ type inbox struct {
 	origin   record.JobID
 	originMS int64
 	next     record.JobID // the job that inherited this job's signals; zero if none
+
+	directNames []string // see hadDirect
 }
 
 // queue holds the buffered signals of one name.
@@ -52,10 +54,13 @@ func (in *inbox) encode() []byte {
 		e.Uint(q.id)
 		q.fifo.encode(&e)
 	}
-	if slices.ContainsFunc(in.queues, func(q queue) bool { return q.plainFrom != 0 }) {
+	if len(in.directNames) > 0 || slices.ContainsFunc(in.queues, func(q queue) bool { return q.plainFrom != 0 }) {
 		for _, q := range in.queues {
 			e.Uint(q.plainFrom)
 		}
+	}
+	if len(in.directNames) > 0 {
+		e.Strs(in.directNames)
 	}
 	return e
 }
@@ -71,6 +76,9 @@ func decodeInbox(b []byte) *inbox {
 	}
 	for i := 0; i < len(in.queues) && len(d.B) > 0; i++ {
 		in.queues[i].plainFrom = d.Uint()
+	}
+	if len(d.B) > 0 {
+		in.directNames = d.Strs()
 	}
 	d.End()
 	return in

@@ -24,6 +24,7 @@ type bufferedSignal struct {
 	// the step's whole result.
 	rendered bool
 	request  record.KeyHash // if its sender waits for a reply: the request's ID
+	direct   bool           // see direct.go
 }
 
 func (l *bufferedSignal) encode() []byte {
@@ -35,10 +36,13 @@ func (l *bufferedSignal) encode() []byte {
 	e.Str(l.link)
 	e.Int(l.at)
 	e.Int(l.until)
-	if l.request != (record.KeyHash{}) {
+	if l.request != (record.KeyHash{}) || l.direct {
 		e.Bool(l.rendered)
 		e.Raw(l.request[:])
 	} else if l.rendered {
+		e.Bool(true)
+	}
+	if l.direct {
 		e.Bool(true)
 	}
 	return e
@@ -51,6 +55,7 @@ func decodeSignal(b []byte) *bufferedSignal {
 	if len(d.B) > 0 {
 		copy(l.request[:], d.Raw(len(l.request)))
 	}
+	l.direct = len(d.B) > 0 && d.Bool()
 	d.End()
 	return l
 }

@@ -214,7 +214,9 @@ func (x *explainer) task(ref record.TaskRef, tk *job.Task) {
 	case record.TaskStarted:
 		x.running(tk)
 	case record.TaskRetry:
-		x.retry(ref, tk)
+		if !x.messageWaits(tk) {
+			x.retry(ref, tk)
+		}
 	case record.TaskSuccess:
 		x.add(Reason{Why: WhyDone, Text: "the task succeeded"})
 	case record.TaskDead:

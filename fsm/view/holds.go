@@ -100,6 +100,7 @@ func (x *explainer) held(tk *job.Task) bool {
 	} else if tk.State == record.TaskRetry {
 		r.UntilMS = x.v.State.Shown(tk.Due)
 	}
+	r.Text += x.rewindAdvice(hold)
 	x.add(r)
 	return true
 }

@@ -140,7 +140,8 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 				from = g.Steps[ref.Step].Name + ":" + from
 			}
 			verb := "retry"
-			if e.Kind == job.EntryReply { // under the same key, the request would have the same outcome
+			if e.Kind == job.EntryReply && (v.State.Version < meta.VersionMessages || !e.Rejected()) {
+				// under the same key, the request would have the same outcome
 				verb = "fork"
 			}
 			lastFailed = fmt.Sprintf("a plain retry only replays the recorded error of %s %s: to run it again, use `fanfold job %s %s --from %s`",

@@ -103,3 +103,14 @@ func (v View) retryNoteOfCall(j *job.Job, call *job.Entry) string {
 	}
 	return ""
 }
+
+// rewindAdvice returns the end of the explanation of a hold.
+func (x *explainer) rewindAdvice(hold *job.Hold) string {
+	h := job.ReadJournal(x.v.Disk, x.j.Ref(x.step))
+	nothingToCut := hold.Entry <= min(h.Run, 1) || hold.Entry > h.Count && h.BegunStep() == nil
+	if nothingToCut || strings.Contains(hold.Reason, "fanfold job retry") || x.v.State.Version < meta.VersionRewind {
+		return ""
+	}
+	return fmt.Sprintf("; if that code will not return, rewind it with `fanfold job retry %s --from %s:%d`",
+		x.j.ID, x.sp.Step.Name, hold.Entry)
+}

@@ -2,9 +2,7 @@ package durable
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -12,7 +10,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
@@ -23,6 +20,8 @@ import (
 // Send sends a signal to another job, once. With [sdk.OrStart] it is signal-with-start. The error
 // matches [sdk.ErrNotFound] or [sdk.ErrConflict] if no job can take it; others are retried like those
 // of a [Step]. The step's name is "send" and that of the signal. It uses [sdk.ClientOf].
+//
+// In a function from [Define], it waits at a quota or a full inbox, without a slot.
 func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T) error {
 	_, err := message{step: "send " + signal.Name(), signal: signal.Name(), to: to, typ: reflect.TypeFor[T](), value: v}.send(ctx)
 	return err
@@ -34,7 +33,8 @@ func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T)
 func Request[In, Out any](ctx context.Context, r *sdk.Request[In, Out], to sdk.Callee, in In, timeout time.Duration) (Out, error) {
 	var out Out
 	m := message{step: "request " + r.Name(), signal: r.Name(), request: true, to: to, typ: reflect.TypeFor[In](), value: in}
-	err := m.call(ctx, timeout, &out)
+	m.timeout = timeout
+	err := m.call(ctx, &out)
 	return out, err
 }
 
@@ -52,19 +52,7 @@ type message struct {
 	to           sdk.Callee
 	typ          reflect.Type
 	value        any
-}
-
-// receipt is the recorded result of sending a message.
-type receipt struct {
-	ID    string          `json:"id,omitempty"` // of the request or job
-	To    []byte          `json:"to"`           // a hash of the address
-	Value json.RawMessage `json:"value"`
-	Start json.RawMessage `json:"start,omitempty"` // the input in sdk.OrStart
-}
-
-func digest(text string) []byte {
-	sum := sha256.Sum256([]byte(text))
-	return sum[:16]
+	timeout      time.Duration // of a request
 }
 
 func (m message) send(ctx context.Context) (id string, err error) {
@@ -77,15 +65,9 @@ func (m message) send(ctx context.Context) (id string, err error) {
 	}
 	to := digest(address)
 	run := func(ctx context.Context) ([]byte, error) {
-		// With this prefix, the cluster recognizes a repetition even after the recipient has finished.
-		key := "~step/" + hex.EncodeToString(digest(sdk.Key(ctx)))
-		id, err := link.Send(ctx, m.to, &apiv1.SendSignalRequest{Name: m.signal, Value: input.Doc, Key: key, Request: m.request})
+		r, err := delivery{m, x, to, input, start}.run(ctx)
 		if err != nil {
 			return nil, err
-		}
-		r := receipt{ID: id, To: to, Value: input.Doc}
-		if start != nil {
-			r.Start = start.Doc
 		}
 		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
 	}
@@ -104,14 +86,14 @@ func (m message) send(ctx context.Context) (id string, err error) {
 	return "", &StepError{Step: m.step, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
 }
 
-func (m message) call(ctx context.Context, timeout time.Duration, out any) error {
+func (m message) call(ctx context.Context, out any) error {
 	x := executionOf(ctx, "Request")
 	id, err := m.send(ctx)
 	if err != nil {
 		return err
 	}
 	request, _ := hex.DecodeString(id) // the cluster has encoded it
-	e := x.Reply("reply to "+m.signal, request, timeout, decoder(ctx, "reply", out))
+	e := x.Reply("reply to "+m.signal, request, m.timeout, decoder(ctx, "reply", out))
 	switch kind := replyErrors[e.Err.GetType()]; {
 	case e.Err == nil:
 		return nil

@@ -17,7 +17,7 @@ func (c *Checker) checkUsage(j *job.Job, home uint32) {
 	})
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		h := job.ReadJournal(c.M.Disk, j.Ref(uint32(i)))
-		n += h.Bytes + h.QueuedBytes
+		n += h.Bytes + h.QueuedBytes + h.Messages.ReceiptBytes
 	}
 	if j.Input != nil && c.M.Disk.Get(record.KeyInput(j.ID)) != nil || j.Result != nil && c.M.Disk.Get(record.KeyResult(j.Ref(0))) != nil {
 		c.Bad("job %s carries a value that has a key too", j.ID)

@@ -70,6 +70,7 @@ type Journal struct {
 	// RewindTo is the first entry that the job's next retry removes, or 0. A called function keeps it
 	// until its parent resumes it. It is 0 before meta.VersionRewind.
 	RewindTo uint64
+	Messages Messages
 
 	// Begun is a step that has run since the last entry without failing for good or being recorded, and
 	// so may have had its effect. It is nil before meta.VersionBegunSteps; see BegunStep.
@@ -136,6 +137,7 @@ const (
 const (
 	sectionBegun        = 1
 	sectionRewind       = 2
+	sectionMessages     = 3
 	sectionHeldInStep   = 8
 	sectionSignalWindow = 9
 )
@@ -215,6 +217,10 @@ func (h *Journal) Encode() []byte {
 		e.Byte(sectionRewind)
 		e.Uint(h.RewindTo)
 	}
+	if h.Messages != (Messages{}) {
+		e.Byte(sectionMessages)
+		h.Messages.encode(&e)
+	}
 	if x := h.Hold; x != nil && x.InStep {
 		e.Byte(sectionHeldInStep)
 		e.Uint(x.MeantFor)
@@ -253,6 +259,8 @@ func DecodeJournal(b []byte) *Journal {
 			h.Begun = &StepID{Name: d.Str(), Occurrence: d.Uint()}
 		case sectionRewind:
 			h.RewindTo = d.Uint()
+		case sectionMessages:
+			h.Messages = decodeMessages(d)
 		case sectionHeldInStep:
 			if d.Bad = h.Hold == nil; !d.Bad {
 				h.Hold.InStep = true

@@ -37,6 +37,8 @@ type Excerpt struct {
 	Running        []uint64
 	Begun          *StepID          // see Journal.BegunStep
 	Signals        []BufferedSignal // see Journal.SignalWindow
+
+	HasReceipts, Resend, MessageWaited bool // see Messages
 }
 
 // BufferedSignal is a signal in a job's inbox.
@@ -63,6 +65,7 @@ func ReadExcerpt(r Reader, step record.TaskRef, h *Journal, inMemory bool) *Exce
 		return nil
 	}
 	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running, Begun: h.BegunStep()}
+	h.Messages.addTo(x)
 	whole, wanted, size := h.Count <= shortJournal && !inMemory, h.Awaited, 0
 	if whole {
 		wanted = make([]uint64, h.Count)

@@ -17,6 +17,7 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		h := job.ReadJournal(c.M.Stored(), ref)
 		tk := &j.Steps[i].Task
 		checkEntries(c, ref, h, !tk.State.Ended() && !h.Stopped)
+		checkReceipts(c, ref, h)
 		if (h.Hold != nil || h.Unexpected) && j.State.Ended() {
 			c.Bad("function %s has ended, and is still offered to new workers", ref)
 		}
@@ -35,7 +36,7 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bool) {
 	var got job.Journal
 	disk := c.M.Stored()
-	disk.Scan(job.KeyEntry(ref, 0), record.PrefixEnd(job.KeyJournal(ref)), func(k, v []byte) bool {
+	disk.Scan(job.KeyEntry(ref, 0), job.KeyReceipts(ref), func(k, v []byte) bool {
 		got.Count++
 		if !bytes.Equal(k, job.KeyEntry(ref, got.Count)) {
 			c.Bad("function %s lacks entry %d", ref, got.Count)
@@ -63,6 +64,18 @@ func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bo
 	if got.Count != h.Count+h.Leftover || got.Bytes != h.Bytes || got.Undoable != h.Undoable || !slices.Equal(got.Running, h.Running) ||
 		got.QueuedBytes != h.QueuedBytes || !slices.Equal(got.Queued, h.Queued) {
 		c.Bad("the entries of function %s add up to %+v, and its header says %+v", ref, got, *h)
+	}
+}
+
+func checkReceipts(c *kernel.Checker, ref record.TaskRef, h *job.Journal) {
+	var count, size uint64
+	c.M.Stored().Scan(job.KeyReceipts(ref), record.PrefixEnd(job.KeyJournal(ref)), func(_, v []byte) bool {
+		count++
+		size += job.DecodeEntry(v).Size()
+		return true
+	})
+	if count != h.Messages.Receipts || size != h.Messages.ReceiptBytes {
+		c.Bad("function %s has %d receipts with %d bytes, and its header says %+v", ref, count, size, h.Messages)
 	}
 }
 

@@ -46,5 +46,12 @@ func TestGolden_Records(t *testing.T) {
 	records = append(records, golden.Record{
 		Name: "journal (version 8)", Encode: begun.Encode, Decode: records[0].Decode, Want: begun,
 	})
+	rewound := &job.Journal{ID: 1, Running: h.Running, Awaited: h.Awaited, RewindTo: 2, Messages: job.Messages{
+		Receipts: 3, ReceiptBytes: 4, Resend: true, Excess: golden.ID,
+		Wait: &job.MessageWait{Reason: "r", Inbox: golden.ID, SinceMS: 5, DueMS: 6},
+	}}
+	records = append(records, golden.Record{
+		Name: "journal (rewound)", Encode: rewound.Encode, Decode: records[0].Decode, Want: rewound,
+	})
 	golden.Test(t, records)
 }

@@ -12,7 +12,8 @@
 //
 // A worker whose code does not fit the journal holds the function (offers.go).
 //
-// Entries are removed only by continue-as-new and by a retry of the job (reset.go). Package undo
+// Entries are removed only by continue-as-new and by a retry of the job (reset.go), or by a rewind
+// (rewind.go), which keeps receipts of the messages among them (receipts.go). Package undo
 // reads them to plan the compensation.
 //
 // Starting, canceling or retrying a child job can end it at once, which calls back into this
@@ -74,6 +75,7 @@ func (f function) link(n uint64) record.TaskRef {
 
 // append adds an entry. The caller saves the header.
 func (f function) append(h *job.Journal, e *job.Entry) {
+	f.settleMessage(h, e)
 	h.Count++
 	h.Failing = nil
 	h.Begun = nil

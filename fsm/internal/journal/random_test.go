@@ -112,6 +112,7 @@ func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
 	}
 	switch job.EntryKind(rec.Kind) {
 	case job.EntryStep:
+		rec.Name = "request go" // so that a rewind keeps a receipt
 		if rec.Value = h.value(); h.r.IntN(3) == 0 {
 			rec.Error = &fsmpb.Error{Message: "no"}
 		}
@@ -150,7 +151,15 @@ func (h *history) work() {
 	case n == 4:
 		hold := fsmtest.Failure(a.Grant, "no", false)
 		hold.GetFailTask().Snooze, hold.GetFailTask().HeldAt = true, 1
+		if h.r.IntN(3) == 0 {
+			hold.GetFailTask().HeldAt = 0
+			details := fmt.Sprintf(`{"inbox":"%s"}`, h.jobs[h.r.IntN(len(h.jobs))])
+			hold.GetFailTask().Error = &fsmpb.Error{Type: "fanfold.MessageWaits", Details: details}
+		}
 		h.apply(hold)
+		if all := h.fromEntry(a.Task.Job); len(all) > 0 && h.r.IntN(2) == 0 {
+			h.apply(all[0])
+		}
 	case n == 3 && h.r.IntN(2) == 0:
 		h.apply(a.write(&fsmpb.WriteJournal{NextInput: h.value()}), fsmtest.Release(a.Grant))
 	default:

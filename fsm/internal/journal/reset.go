@@ -41,6 +41,7 @@ func (f function) continueAsNew(input job.Value) {
 func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed bool) {
 	if !putBack { // the leftover of a retry has signals to return
 		f.deleteLeftover(h, true, math.MaxInt)
+		f.dropReceipts(h)
 	}
 	if keep < h.Count {
 		h.Count, h.Leftover = keep, h.Leftover+h.Count-keep
@@ -145,6 +146,7 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 		return
 	}
 	if action == dag.RerunReset {
+		f.dropReceipts(h)
 		if f.truncate(h, 0, true); h.Leftover > 0 {
 			f.save(&job.Journal{Leftover: h.Leftover, Bytes: h.Bytes, QueuedBytes: h.QueuedBytes, Undoable: h.Undoable})
 		} else {

@@ -31,6 +31,7 @@ func rewind(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	for _, cut := range plan.Cuts {
 		f := function{t, cut.Job, cut.Job.Ref(cut.Step)}
 		h := f.header()
+		h.Messages.Resend = c.Resend
 		if plan.Root == nil {
 			f.rewindUnfinished(h, cut)
 			return txn.Answer{Job: j.ID, State: j.State}
@@ -55,7 +56,9 @@ func FinishRewind(t *kernel.Tx, j *job.Job, i uint32) {
 
 // cut is truncate for a rewind, and has the same precondition.
 func (f function) cut(h *job.Journal, keep uint64) {
+	f.keepReceipts(h, keep)
 	f.truncate(h, keep, true)
+	h.Messages.Wait = nil
 	h.RewindTo = 0
 	h.Begun = nil
 	h.Failing = nil

@@ -55,6 +55,9 @@ func PlanRewind(a Ancestry, j *job.Job, from *fsmpb.JournalCut) (*Rewind, *refus
 	if r != nil {
 		return nil, r
 	}
+	if r := mayKeepReceipts(j, h); r != nil && from.Entry <= h.Count {
+		return nil, r
+	}
 	plan := &Rewind{Cuts: []Cut{cutAt(a, j, step, from.Entry)}}
 	if !j.State.Ended() && a.Since(meta.VersionRewind) {
 		return plan, mayRewindUnfinished(j, step, h)
@@ -121,8 +124,19 @@ func (plan *Rewind) resumeThrough(a Ancestry, p *job.Job) *refusal.Refusal {
 	case action == dag.RerunReset, action == dag.RerunRepeat && h.FirstUndoable(a, ref) <= at.Shard:
 		return conflict("has compensated the steps before it: retry job " + retryInstead(a, p).String() + " instead")
 	case call != nil && call.HandledBy != 0:
+		if r := mayKeepReceipts(p, h); r != nil {
+			return r
+		}
 		plan.Cuts = append(plan.Cuts, cutAt(a, p, at.Step, call.HandledBy))
 	}
 	plan.Root = p
 	return nil
+}
+
+// mayKeepReceipts limits what rewinds leave behind when the function never repeats its messages.
+func mayKeepReceipts(j *job.Job, h *job.Journal) *refusal.Refusal {
+	if h.Messages.Receipts < job.MaxJournalEntries && h.Messages.ReceiptBytes < job.MaxJournalBytes {
+		return nil
+	}
+	return refusal.New(refusal.CodeTooLarge, "job %s keeps too many messages from earlier rewinds: fork it instead", j.ID)
 }

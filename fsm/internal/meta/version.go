@@ -109,7 +109,9 @@ const (
 
 	VersionRaisedAttempts = Version7 // FailTask.max_attempts
 
-	VersionRewind = Version8 // a held job or a called function can be retried from an entry
+	VersionRewind        = Version8 // a held job or a called function can be retried from an entry
+	VersionMessages      = Version8 // the messages of functions have receipts and checksums, and wait at limits
+	VersionDirectSignals = Version8 // a signal for one job of a strict function stays with that job
 
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 	VersionSignalBatches = Version8 // a write may consume buffered signals, and a wait for one signal may gain cases

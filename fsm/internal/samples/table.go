@@ -228,4 +228,7 @@ var Table = []Row{
 	{Golden: &fsmpb.ReleaseTask{Session: 1, Begun: &fsmpb.BegunStep{Name: "s"}}},
 	{Golden: &fsmpb.WriteJournal{Session: 1, SignalWindow: 2, Records: []*fsmpb.JournalRecord{{SignalOrder: 3}}}},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.SetPrefetch{Session: 9, Queue: "q", Slots: 2}},
+	{Golden: &fsmpb.RetryJob{Job: id, Resend: true}},
+	{Golden: &fsmpb.SendSignal{Name: "s", Sum: 2}},
+	{Golden: submitWith(&fsmpb.JobOptions{WaitingSender: id})},
 }

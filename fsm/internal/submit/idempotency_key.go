@@ -2,6 +2,7 @@ package submit
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -22,6 +23,10 @@ import (
 
 // KeyTTLMS is how long an idempotency key is reserved after its submission: 24 hours.
 const KeyTTLMS = 24 * 3_600_000
+
+// messageKeyTTLMS replaces it for a job that a function starts. The function may fail before it has
+// recorded that, and be retried at the end of its week in the dead-letter queue.
+const messageKeyTTLMS = 7 * KeyTTLMS
 
 // IdempotencyKey is the stored record of an idempotency key.
 //
@@ -105,6 +110,9 @@ func storeKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, name string
 	}
 	h := KeyHash(c.Namespace, c.Key)
 	k := &IdempotencyKey{Job: id, UntilMS: t.Now + KeyTTLMS}
+	if strings.HasPrefix(c.Key, job.MessageKeyPrefix) && t.Since(meta.VersionMessages) {
+		k.UntilMS = t.Now + messageKeyTTLMS
+	}
 	if t.Since(meta.VersionQueueRules) {
 		k.namespace = c.Namespace
 	}

@@ -121,5 +121,6 @@ type Origin uint8
 const (
 	FromCluster Origin = iota // work that was accepted earlier, such as the callback of a batch
 	FromCaller
-	FromWebhook // may exceed the quotas by a margin, because the message may never be resent
+	FromWebhook  // may exceed the quotas by a margin, because the message may never be resent
+	FromFunction // a caller that may use the same margin; see journal.QuotaExemption
 )

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"reflect"
+	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
@@ -31,8 +32,11 @@ var (
 	// the signal would start, from which a key may be derived.
 	Address func(ctx context.Context, to any, signal string) (string, *replay.Input, error)
 	// Send sends a signal or request to an sdk.Callee from a step, and returns the ID of a request. If q
-	// has no name, to is a submission, and the ID is that of its job.
-	Send func(ctx context.Context, to any, q *apiv1.SendSignalRequest) (id string, err error)
+	// has no name, to is a submission, and the ID is that of its job. It waits at a limit for at most
+	// timeout, unless that is 0.
+	Send func(ctx context.Context, to any, q *apiv1.SendSignalRequest, timeout time.Duration) (id string, err error)
+	// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
+	ReadReceipt func(ctx context.Context) ([]byte, error)
 	// Refusal returns the *sdk.APIError for a code.
 	Refusal func(code, message string) error
 	// ReadValue downloads a value with an *sdk.Client, and Unseal reverses that client's codec.

@@ -41,6 +41,13 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 		}
 		out.Batch = id[:]
 	}
+	if o.GetWaitingSender() != "" && version >= fsm.VersionMessages {
+		id, err := ParseJobID(o.GetWaitingSender())
+		if err != nil {
+			return nil, err
+		}
+		out.WaitingSender = id[:]
+	}
 	if err := fillTimes(out, o); err != nil {
 		return nil, err
 	}

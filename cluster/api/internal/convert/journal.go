@@ -140,6 +140,9 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 	for _, s := range x.Signals {
 		out.Signals = append(out.Signals, &apiv1.BufferedSignal{Name: s.Name, Order: s.Seq, Value: s.Doc})
 	}
+	out.HasReceipts = x.HasReceipts
+	out.Resend = x.Resend
+	out.MessageWaited = x.MessageWaited
 	return out
 }
 

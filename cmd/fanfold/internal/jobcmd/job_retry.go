@@ -22,19 +22,25 @@ import (
 const dryRunUsage = "list which steps would be kept and which would run, and change nothing"
 
 func jobRetryCmd(a *cli.App) *cobra.Command {
-	var dryRun bool
+	var dryRun, resend bool
 	var from string
-	cmd := onJob(a, "retry ID [--from ENTRY]", "Retry a failed or canceled job from where it stopped",
+	cmd := onJob(a, "retry ID [--from ENTRY]", "Retry a failed or canceled job from where it stopped, or rewind a held one",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			if resend && from == "" {
+				return exit.Usagef("--resend needs --from")
+			}
 			if dryRun {
 				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from})
+				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from, Resend: resend})
 			if err == nil && from != "" && answer.GetFromEntry() == 0 {
 				return errors.New("the leader runs an older version, and has made a plain retry: --from needs an upgraded cluster")
 			}
 			warnOfRetry(a, answer)
+			if top := answer.GetResumed(); top != "" {
+				return a.Done(err, "job %s is %s, and will resume job %s", top, answer.GetState(), id)
+			}
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
 	cmd.Example = cli.Examples(
@@ -56,7 +62,11 @@ while its schedule's overlap policy forbids it. The key and the schedule of a ch
 of its top-level job. If the rest of its saga was compensated, retry the top-level job instead.
 
 A durable function keeps its journal. With --from, it forgets the given entry and all later ones,
-and runs them again. Steps keep their idempotency keys; later calls become new jobs.`
+and runs them again. Steps keep their idempotency keys; later calls become new jobs. This rewind also
+works for a job that is held or whose step waits for a retry, and for a called function, whose
+callers are then retried too. A message that was sent is not sent again. If it has changed, the job
+is held, unless you pass --resend.`
+	cmd.Flags().BoolVar(&resend, "resend", false, "with --from, also send messages that differ from those already sent")
 	cmd.Flags().StringVar(&from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd

@@ -1,0 +1,61 @@
+package signals
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A direct signal names one job, by its ID or idempotency key. The next job for the unique key of a
+// strict function does not inherit it: a late "cancel" for one order must not cancel the next.
+
+// maxDirectNames limits inbox.directNames. A full list stands for all names.
+const maxDirectNames = 32
+
+// marksDirect reports whether a job's direct signals must be told from the others. Whether its
+// function is strict is not known before that has run.
+func (t Tx) marksDirect(j *job.Job) bool {
+	return j.Opts.Unique != nil && len(j.Plan.Graph.FunctionSteps()) > 0 && t.Since(meta.VersionDirectSignals)
+}
+
+// hadDirect reports whether the job may ever have got a direct signal with a name.
+func (in *inbox) hadDirect(name string) bool {
+	return len(in.directNames) >= maxDirectNames || slices.Contains(in.directNames, name)
+}
+
+// isStrict reports whether a job has a strict function.
+func (t Tx) isStrict(j *job.Job) bool {
+	strict := func(i dag.StepID) bool { return job.ReadJournal(t, j.Ref(uint32(i))).Strict }
+	return slices.ContainsFunc(j.Plan.Graph.FunctionSteps(), strict)
+}
+
+// setAsideDirect moves the signals that no successor may inherit from the inbox of an ended job to
+// the one that it returns. The caller moves them back.
+func (t Tx) setAsideDirect(j *job.Job, in *inbox) *inbox {
+	direct := new(inbox)
+	if len(in.directNames) == 0 || j.State != record.JobSuccess || !t.isStrict(j) {
+		return direct
+	}
+	all := in.queues
+	in.queues = nil
+	for _, q := range all {
+		if !in.hadDirect(q.name) {
+			in.queues = append(in.queues, q)
+			continue
+		}
+		for q.count > 0 {
+			seq, l := t.unbuffer(&q)
+			if l.direct || l.rendered { // one that a retry has put back has lost its mark
+				t.buffer(direct, q.name, seq, l.encode())
+				continue
+			}
+			t.buffer(in, q.name, seq, l.encode())
+			in.find(q.name).plainFrom = q.plainFrom
+		}
+	}
+	t.saveInbox(j, in)
+	return direct
+}

@@ -1,0 +1,147 @@
+package sdk
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+)
+
+// This file sends the messages of durable functions: signals, requests and submissions.
+
+// finalCodes are the rejections of a send that its function handles. Others, such as a full inbox or
+// a wrong token, may pass.
+var finalCodes = []string{"NOT_FOUND", "CONFLICT", "EXISTS", "INVALID"}
+
+func sendFromStep(
+	ctx context.Context, to any, q *apiv1.SendSignalRequest, timeout time.Duration,
+) (id string, err error) {
+	c := ClientOf(ctx)
+	q.Namespace = c.cfg.Namespace
+	start, submits := to.(*starter)
+	if submits {
+		identify := identifyJob(attemptOf(ctx, "Send").msg, q)
+		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), identify)}
+		to = start
+	}
+	switch {
+	case q.Name == "":
+		var job *jobHandle
+		if job, err = submit(ctx, c, start.unit, start.in, start.opts); err == nil {
+			id = job.id
+		}
+	case len(q.Value) > wire.MaxInline:
+		text := fmt.Sprintf("the value has %d bytes, the limit is %d", len(q.Value), wire.MaxInline)
+		return "", Permanent(&replay.RefusedError{Code: "TOO_LARGE", Text: text})
+	default:
+		id, err = to.(Callee).sendRequest(ctx, c, q)
+	}
+	if refused := (*APIError)(nil); errors.As(err, &refused) && replay.Of(ctx).GuardsMessages() {
+		// A codec may encode equal inputs differently, so a conflict then proves nothing.
+		if refused.Code == "STALE" || c.cfg.Codec == nil && conflictsWithItself(refused, Info(ctx).Job, q) {
+			return "", replay.ErrMessageChanged
+		}
+		if limit := limitOf(refused, timeout); limit != nil {
+			return "", limit
+		}
+	}
+	for _, code := range finalCodes {
+		if errors.Is(err, kinds[code]) {
+			return "", Permanent(&replay.RefusedError{Code: code, Text: err.Error()})
+		}
+	}
+	return id, err
+}
+
+// identifyJob returns the option by which another attempt finds the job that a message has started.
+func identifyJob(task *apiv1.Assignment, q *apiv1.SendSignalRequest) SubmitOption {
+	return submitFunc(func(s *submitSettings) {
+		if s.job.Key == "" && s.job.Id == "" && (q.Name == "" || s.job.Options.GetUnique() == nil) {
+			s.job.Key = q.Key
+		}
+		s.job.Id = cmp.Or(s.job.Id, derivedJobID(task.Job, q.Key))
+		if task.Journal.GetMessageWaited() {
+			s.options().WaitingSender = task.Job
+		}
+	})
+}
+
+// derivedJobID returns the ID of the job that a message starts. Idempotency keys start with it, so it
+// must be the same when a restored cluster runs the sender again. Like that of a child job, its
+// timestamp is 1 ms after the sender's.
+func derivedJobID(sender, key string) string {
+	id, _ := ulid.Parse(sender)   // the cluster has encoded it
+	_ = id.SetTime(id.Time() + 1) // the last possible timestamp stays
+	sum := sha256.Sum256([]byte(key))
+	copy(id[6:], sum[:])
+	return id.String()
+}
+
+// conflictsWithItself reports whether an earlier attempt has made the submission q with another input.
+func conflictsWithItself(e *APIError, sender string, q *apiv1.SendSignalRequest) bool {
+	own := strings.Contains(e.Message, q.Key) || strings.Contains(e.Message, derivedJobID(sender, q.Key))
+	return e.Code == "CONFLICT" && own && strings.Contains(e.Message, "with another workflow or input")
+}
+
+// limitError ends an attempt whose message must wait. It is a snooze, whose length the cluster sets.
+type limitError struct {
+	cause   *APIError
+	inbox   string // the job whose inbox is full, or ""
+	timeout time.Duration
+}
+
+const errorMessageWaits = "fanfold.MessageWaits"
+
+// limitOf returns nil unless a rejection is for a limit that time can free. Only the text tells a full
+// buffer from a large value.
+func limitOf(e *APIError, timeout time.Duration) *limitError {
+	limit := &limitError{cause: e, timeout: timeout}
+	switch {
+	case e.Code == "OVER_BUDGET":
+	case e.Code == "TOO_LARGE" && strings.Contains(e.Message, "the signal buffer is full"):
+	case e.Code == "TOO_LARGE" && strings.Contains(e.Message, "buffered signals, the maximum"):
+		limit.inbox, _, _ = strings.Cut(strings.TrimPrefix(e.Message, "job "), " ")
+	default:
+		return nil
+	}
+	return limit
+}
+
+func (e *limitError) Error() string { return e.cause.Message }
+
+func (e *limitError) Unwrap() []error { return []error{Snooze(time.Second), e.cause} }
+
+func (e *limitError) describe(to *apiv1.TaskError) {
+	timeoutMS := e.timeout.Milliseconds()
+	if e.timeout != 0 { // a negative one is a deadline that has passed
+		timeoutMS = max(timeoutMS, 1)
+	}
+	to.Type = errorMessageWaits
+	to.Details = fmt.Sprintf(`{"inbox":%q,"timeout_ms":%d}`, e.inbox, timeoutMS)
+}
+
+func readReceipt(ctx context.Context) ([]byte, error) {
+	a := attemptOf(ctx, "Send")
+	if !a.msg.Journal.GetHasReceipts() {
+		return []byte("null"), nil
+	}
+	running, _ := replay.StepOf(ctx)
+	step := running.Proto()
+	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: fmt.Sprintf("%s#%d", step.Name, step.Occurrence)}
+	c := a.session.worker.client
+	doc, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Journal{Journal: ref}})
+	if err != nil {
+		return nil, err
+	}
+	return c.unseal(doc)
+}

@@ -1,0 +1,53 @@
+package replay
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+)
+
+// ErrMessageChanged means that a step has sent another message before.
+var ErrMessageChanged = errors.New("another message was sent in its place")
+
+// versionMessages is the cluster version from which messages have checksums and wait at limits.
+const versionMessages = 8
+
+// GuardsMessages reports whether the function's messages do both.
+func (x *Execution) GuardsMessages() bool {
+	return x.strict && x.host().ClusterVersion() >= versionMessages
+}
+
+// MayResend reports whether an operator has allowed changed messages to be sent.
+func (x *Execution) MayResend() bool { return x.host().Assignment().GetJournal().GetResend() }
+
+// SumOfMessage returns the checksum of a message's encoded description, or 0 if it needs none.
+func (x *Execution) SumOfMessage(doc []byte) uint64 {
+	if !x.GuardsMessages() {
+		return 0
+	}
+	return max(sumOfInput(x.key.job, doc), 1)
+}
+
+// MessageChanged is Hazard for the running step, whose message differs from the one that it has sent.
+func (x *Execution) MessageChanged() {
+	step := x.step.Load()
+	if !x.strict {
+		x.host().Warn(fmt.Sprintf("step %s has sent another message before, so this one may be dropped", step.identity), true)
+		return
+	}
+	x.Hazard(fmt.Sprintf("step %s has already sent a message with another value or recipient, which stays in effect: "+
+		"to send this one too, run `fanfold job retry %s --from %s:%d --resend`",
+		step.identity, x.key.job, x.host().Assignment().GetStep(), step.number))
+}
+
+// Equals reports whether an input is the recorded one, except for zero fields that its type has gained
+// or lost. A replay ignores any added field, but its value may be the reason for a rewind.
+func (in *Input) Equals(recorded []byte) bool {
+	now, _ := parse(in.Doc)
+	if then, _ := parse(recorded); reflect.DeepEqual(then, now) {
+		return true
+	}
+	converted, err := in.Convert(recorded)
+	then, _ := parse(converted)
+	return err == nil && reflect.DeepEqual(then, now) && sumOfInput("", recorded) == sumOfInput("", in.Doc)
+}
