@@ -244,7 +244,8 @@ const (
 	VersionCatalog    = meta.VersionCatalog
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds
-	// VersionMessages is the version from which the fields for the messages of functions may be proposed.
+	// VersionMessages is the version from which the fields for the messages of functions may be
+	// proposed.
 	VersionMessages = meta.VersionMessages
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes

@@ -19,8 +19,8 @@ import (
 
 // This file sends the messages of durable functions: signals, requests and submissions.
 
-// finalCodes are the rejections of a send that its function handles. Others, such as a full inbox or
-// a wrong token, may pass.
+// finalCodes are the rejections of a send that its function handles. Others, such as a full inbox
+// or a wrong token, may pass.
 var finalCodes = []string{"NOT_FOUND", "CONFLICT", "EXISTS", "INVALID"}
 
 func sendFromStep(
@@ -76,8 +76,8 @@ func identifyJob(task *apiv1.Assignment, q *apiv1.SendSignalRequest) SubmitOptio
 	})
 }
 
-// derivedJobID returns the ID of the job that a message starts. Idempotency keys start with it, so it
-// must be the same when a restored cluster runs the sender again. Like that of a child job, its
+// derivedJobID returns the ID of the job that a message starts. Idempotency keys start with it, so
+// it must be the same when a restored cluster runs the sender again. Like that of a child job, its
 // timestamp is 1 ms after the sender's.
 func derivedJobID(sender, key string) string {
 	id, _ := ulid.Parse(sender)   // the cluster has encoded it
@@ -87,13 +87,15 @@ func derivedJobID(sender, key string) string {
 	return id.String()
 }
 
-// conflictsWithItself reports whether an earlier attempt has made the submission q with another input.
+// conflictsWithItself reports whether an earlier attempt has made the submission q with another
+// input.
 func conflictsWithItself(e *APIError, sender string, q *apiv1.SendSignalRequest) bool {
 	own := strings.Contains(e.Message, q.Key) || strings.Contains(e.Message, derivedJobID(sender, q.Key))
 	return e.Code == "CONFLICT" && own && strings.Contains(e.Message, "with another workflow or input")
 }
 
-// limitError ends an attempt whose message must wait. It is a snooze, whose length the cluster sets.
+// limitError ends an attempt whose message must wait. It is a snooze, whose length the cluster
+// sets.
 type limitError struct {
 	cause   *APIError
 	inbox   string // the job whose inbox is full, or ""
@@ -102,8 +104,8 @@ type limitError struct {
 
 const errorMessageWaits = "fanfold.MessageWaits"
 
-// limitOf returns nil unless a rejection is for a limit that time can free. Only the text tells a full
-// buffer from a large value.
+// limitOf returns nil unless a rejection is for a limit that time can free. Only the text tells a
+// full buffer from a large value.
 func limitOf(e *APIError, timeout time.Duration) *limitError {
 	limit := &limitError{cause: e, timeout: timeout}
 	switch {
@@ -139,7 +141,8 @@ func readReceipt(ctx context.Context) ([]byte, error) {
 	step := running.Proto()
 	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: fmt.Sprintf("%s#%d", step.Name, step.Occurrence)}
 	c := a.session.worker.client
-	doc, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Journal{Journal: ref}})
+	what := &apiv1.ReadValueRequest_Journal{Journal: ref}
+	doc, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: what})
 	if err != nil {
 		return nil, err
 	}

@@ -40,10 +40,10 @@ func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFro
 // is a number, a name, or "name#occurrence", after "step:" if the job has several functions. Requires
 // cluster version 7.
 //
-// From version 8, it also rewinds a job that is held or whose step waits for a retry, and forgets the
-// step that has begun. For a called function that has failed, it retries the top-level job, which
-// resumes the call: await that job. A message that was sent is not sent again, and a changed one holds
-// the job until `fanfold job retry --resend`.
+// From version 8, it also rewinds a job that is held or whose step waits for a retry, and forgets
+// the step that has begun. For a called function that has failed, it retries the top-level job,
+// which resumes the call: await that job. A message that was sent is not sent again, and a changed
+// one holds the job until `fanfold job retry --resend`.
 func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
 	var answer *apiv1.RetryJobResponse
 	err := c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

@@ -68,6 +68,9 @@ func functionHandler(h Handler) Handler {
 		o := replay.Run(ctx, f, &a.session.worker.parked, input, checked)
 		f.failedStep = o.Step
 		f.held, _ = o.Err.(*replay.HeldError)
+		if f.held != nil && errors.Is(f.held.Err, replay.ErrMessageChanged) {
+			f.begun.Store(nil) // nothing was sent
+		}
 		switch {
 		case f.held != nil && !replay.IsDry(ctx):
 			warnOnce(a.session.log, a.msg.Kind, "a function does not fit, and its job is held; further jobs are not logged",

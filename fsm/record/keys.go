@@ -17,7 +17,7 @@ import "encoding/binary"
 //	11 <job> i                             input of the job, unless it is in the job's record
 //	11 <job> j <step u32>                  journal of a durable function: its length, and what it waits for
 //	11 <job> j <step u32> <n u32>          entry of that journal
-//	11 <job> j <step u32> r <kind> <name>  receipt: the entry of a message or reply that a rewind has removed
+//	11 <job> j <step u32> r <kind> <name>  receipt of a message or reply that a rewind has removed
 //	11 <job> k <step u32> [<item u64>]     link to the child job of a step or item
 //	11 <job> o <step u32>                  overridden input of a task
 //	11 <job> o <step u32> t                settings of a map that restarts from scratch

@@ -105,8 +105,8 @@ func (t Tx) onlyLateSignals(j *job.Job, in *inbox) bool {
 	return !slices.ContainsFunc(in.queues, mayStart) && t.isStrict(j)
 }
 
-// sendChecked is sendFromStep for a signal or request with a checksum. Its function may have sent it
-// without recording that, and may have other code or data by now.
+// sendChecked is sendFromStep for a signal or request with a checksum. Its function may have sent
+// it without recording that, and may have other code or data by now.
 func (t Tx) sendChecked(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) (a txn.Answer) {
 	h := dedupHash(c.Namespace, c.Name, "", c.Key)
 	switch earlier, repeated := t.repeated(c.Key, h, 0); {

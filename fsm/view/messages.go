@@ -29,7 +29,8 @@ func (v View) JournalReceipt(w io.Writer, id record.JobID, step, name string) (e
 	return err
 }
 
-// messageWaits explains a task in RETRY whose message waits at a limit, and reports whether it is one.
+// messageWaits explains a task in RETRY whose message waits at a limit, and reports whether it is
+// one.
 func (x *explainer) messageWaits(tk *job.Task) bool {
 	if !x.sp.Step.Function() {
 		return false

@@ -111,6 +111,6 @@ func (x *explainer) rewindAdvice(hold *job.Hold) string {
 	if nothingToCut || strings.Contains(hold.Reason, "fanfold job retry") || x.v.State.Version < meta.VersionRewind {
 		return ""
 	}
-	return fmt.Sprintf("; if that code will not return, rewind it with `fanfold job retry %s --from %s:%d`",
+	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`",
 		x.j.ID, x.sp.Step.Name, hold.Entry)
 }

@@ -81,6 +81,31 @@ func TestRewind_SendsAChangedMessageOnlyOnRequest(t *testing.T) {
 	})
 }
 
+func TestRewind_KeepsNoReceiptOfACompensatedMessage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var lose atomic.Bool
+		mail := w.task("mail")
+		recall := w.task("recall")
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			durable.Compensate(ctx, "start mail", recall, "")
+			_, _ = durable.StartDetached(ctx, mail, "")
+			return durable.Step(ctx, "stuck", func(context.Context) (int, error) { return 0, sdk.Snooze(time.Hour) })
+		})
+		w.StartWorker(loseReceipt("start mail", &lose), f, mail, recall)
+		job := submit(w, f, 0)
+		time.Sleep(time.Second)
+		lose.Store(true)
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "start mail"))
+		time.Sleep(time.Second)
+		w.must(job.Cancel(w.ctx, ""))
+		wantFailure(w, job)
+		lose.Store(false)
+		w.must(job.Retry(w.ctx))
+		time.Sleep(time.Second)
+		w.wantEffects("mail: recall: mail:")
+	})
+}
+
 // loseReceipt fails the step with a name after it has run, while lose is set.
 func loseReceipt(step string, lose *atomic.Bool) sdk.WorkerConfig {
 	fail := func(ctx context.Context, name string, next replay.StepFunc) ([]byte, error) {

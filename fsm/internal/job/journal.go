@@ -67,8 +67,8 @@ type Journal struct {
 	// be deleted. They count in Bytes, QueuedBytes and Undoable until then.
 	Leftover uint64
 
-	// RewindTo is the first entry that the job's next retry removes, or 0. A called function keeps it
-	// until its parent resumes it. It is 0 before meta.VersionRewind.
+	// RewindTo is the first entry that the job's next retry removes, or 0. A called function keeps
+	// it until its parent resumes it. It is 0 before meta.VersionRewind.
 	RewindTo uint64
 	Messages Messages
 

@@ -34,7 +34,8 @@ func (j *Job) MayRetryFrom(r Reader, g *dag.Graph, step uint32) *refusal.Refusal
 	}
 }
 
-// FirstUndoable returns the first entry whose effect a compensation undoes, or the one after the last.
+// FirstUndoable returns the first entry whose effect a compensation undoes, or the one after the
+// last.
 func (h *Journal) FirstUndoable(r Reader, ref record.TaskRef) uint64 {
 	first := h.Count + 1
 	for n := h.Count; n > 0 && h.Undoable > 0; n-- {

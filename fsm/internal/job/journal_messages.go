@@ -82,7 +82,8 @@ func (x *Entry) ReceiptName() string { return x.Name + "#" + strconv.FormatUint(
 // KeyReceipts returns the prefix of a journal's receipts, which follow its entries.
 func KeyReceipts(step record.TaskRef) []byte { return append(KeyJournal(step), 'r') }
 
-// KeyReceipt returns the key of the receipt for a message (EntryStep) or for its reply (EntryReply).
+// KeyReceipt returns the key of the receipt for a message (EntryStep) or for its reply
+// (EntryReply).
 func KeyReceipt(step record.TaskRef, kind EntryKind, name string) []byte {
 	return append(append(KeyReceipts(step), byte(kind)), name...)
 }

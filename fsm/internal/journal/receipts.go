@@ -8,13 +8,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A rewind cannot take back a message. Its idempotency key does not suffice to send it only once: the
-// key expires, and would silently swallow a message that has changed. So the entries of a message and
-// of its reply are kept as receipts, until the function has recorded them again. The worker compares a
-// message with its receipt, because only it has the codec and the types.
+// A rewind cannot take back a message. Its idempotency key does not suffice to send it only once:
+// the key expires, and would silently swallow a message that has changed. So the entries of a
+// message and of its reply are kept as receipts, until the function has recorded them again. The
+// worker compares a message with its receipt, because only it has the codec and the types.
 
-// keepReceipts copies the messages and replies after the first keep entries, which the caller is about
-// to truncate. That cannot wait for their deletion, because the function may run before it is complete.
+// keepReceipts copies the messages and replies after the first keep entries, which the caller is
+// about to truncate. That cannot wait for their deletion, because the function may run before it is
+// complete.
 func (f function) keepReceipts(h *job.Journal, keep uint64) {
 	for n := keep + 1; n <= h.Count; n++ {
 		e := f.entry(n)
@@ -69,7 +70,7 @@ func (f function) takeReceipt(h *job.Journal, key []byte) *job.Entry {
 	return e
 }
 
-// dropReceipts is called when the function starts afresh, with other idempotency keys.
+// dropReceipts is called when the function continues with other idempotency keys.
 func (f function) dropReceipts(h *job.Journal) {
 	if h.Messages.Receipts == 0 {
 		return
@@ -82,8 +83,8 @@ func (f function) dropReceipts(h *job.Journal) {
 	}
 }
 
-// settleMessage is called before e is appended, and lets it replace its receipt. The wait for a reply
-// that has a receipt ends at once, since the request's own record may have expired.
+// settleMessage is called before e is appended, and lets it replace its receipt. The wait for a
+// reply that has a receipt ends at once, since the request's own record may have expired.
 func (f function) settleMessage(h *job.Journal, e *job.Entry) {
 	m := &h.Messages
 	m.Wait = nil

@@ -156,7 +156,8 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	}
 	h.Begun = f.begunAfterRetry(h)
 	if action == dag.RerunRepeat {
-		h.Begun = nil // what follows the cut runs under new keys
+		f.dropReceipts(h) // a compensation may have been registered ahead for one of them
+		h.Begun = nil     // what follows the cut runs under new keys
 		f.truncate(h, f.uncompensated(h), true)
 	}
 	if h.Count > 0 && f.entry(h.Count).RetriedIfLast() {

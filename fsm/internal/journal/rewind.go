@@ -18,8 +18,9 @@ import (
 
 // rewind carries out a manage.Rewind. The answer names the job that runs first.
 //
-// A job that has ended is cut when it is reopened, because the retry rule must still see which entries
-// were compensated. For a called function, that is when its parent has reached the call again.
+// A job that has ended is cut when it is reopened, because the retry rule must still see which
+// entries were compensated. For a called function, that is when its parent has reached the call
+// again.
 func rewind(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	plan, r := manage.PlanRewind(t, j, c.From)
 	if r == nil && plan.Root != nil {

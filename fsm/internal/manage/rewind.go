@@ -15,11 +15,11 @@ import (
 // Rewind is the plan for a retry from a journal entry. Package journal carries it out, and the dry
 // run describes it.
 type Rewind struct {
-	// Cuts starts with the one that was asked for. The others belong to callers of that function, which
-	// must forget what they have done since they saw it fail.
+	// Cuts starts with the one that was asked for. The others belong to callers of that function,
+	// which must forget what they have done since they saw it fail.
 	Cuts []Cut
-	// Root is the job to retry: the function's own, or the ancestor that will resume it. It is nil if
-	// the function's job has not ended.
+	// Root is the job to retry: the function's own, or the ancestor that will resume it. It is nil
+	// if the function's job has not ended.
 	Root *job.Job
 }
 
@@ -28,7 +28,8 @@ type Cut struct {
 	Job  *job.Job
 	Step uint32
 	Keep uint64
-	// Resumes is set if the rewind names entry Keep, a failed call whose job keeps what it has done.
+	// Resumes is set if the rewind names entry Keep, a failed call whose job keeps what it has
+	// done.
 	Resumes bool
 }
 
@@ -48,8 +49,8 @@ func cutAt(a Ancestry, j *job.Job, step uint32, n uint64) Cut {
 	return cut
 }
 
-// PlanRewind decides what a retry of j from an entry does. It changes nothing. The caller checks that
-// the root may be retried.
+// PlanRewind decides what a retry of j from an entry does. It changes nothing. The caller checks
+// that the root may be retried.
 func PlanRewind(a Ancestry, j *job.Job, from *fsmpb.JournalCut) (*Rewind, *refusal.Refusal) {
 	step, h, r := j.FindCut(a, j.Plan.Graph, from)
 	if r != nil {
@@ -138,5 +139,6 @@ func mayKeepReceipts(j *job.Job, h *job.Journal) *refusal.Refusal {
 	if h.Messages.Receipts < job.MaxJournalEntries && h.Messages.ReceiptBytes < job.MaxJournalBytes {
 		return nil
 	}
-	return refusal.New(refusal.CodeTooLarge, "job %s keeps too many messages from earlier rewinds: fork it instead", j.ID)
+	return refusal.New(refusal.CodeTooLarge,
+		"job %s keeps too many messages from earlier rewinds: fork it instead", j.ID)
 }

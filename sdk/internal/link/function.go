@@ -31,9 +31,9 @@ var (
 	// Address describes the job that an sdk.Callee leads to. It also returns the input of a job that
 	// the signal would start, from which a key may be derived.
 	Address func(ctx context.Context, to any, signal string) (string, *replay.Input, error)
-	// Send sends a signal or request to an sdk.Callee from a step, and returns the ID of a request. If q
-	// has no name, to is a submission, and the ID is that of its job. It waits at a limit for at most
-	// timeout, unless that is 0.
+	// Send sends a signal or request to an sdk.Callee from a step, and returns the ID of a request.
+	// If q has no name, to is a submission, and the ID is that of its job. It waits at a limit for
+	// at most timeout, unless that is 0.
 	Send func(ctx context.Context, to any, q *apiv1.SendSignalRequest, timeout time.Duration) (id string, err error)
 	// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
 	ReadReceipt func(ctx context.Context) ([]byte, error)

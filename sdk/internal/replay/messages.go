@@ -7,7 +7,7 @@ import (
 )
 
 // ErrMessageChanged means that a step has sent another message before.
-var ErrMessageChanged = errors.New("another message was sent in its place")
+var ErrMessageChanged = errors.New("it has already sent a message with another value or recipient")
 
 // versionMessages is the cluster version from which messages have checksums and wait at limits.
 const versionMessages = 8
@@ -28,20 +28,21 @@ func (x *Execution) SumOfMessage(doc []byte) uint64 {
 	return max(sumOfInput(x.key.job, doc), 1)
 }
 
-// MessageChanged is Hazard for the running step, whose message differs from the one that it has sent.
+// MessageChanged is Hazard for the running step, whose message differs from the one that it has
+// sent.
 func (x *Execution) MessageChanged() {
 	step := x.step.Load()
 	if !x.strict {
-		x.host().Warn(fmt.Sprintf("step %s has sent another message before, so this one may be dropped", step.identity), true)
+		x.host().Warn(fmt.Sprintf("step %s has sent another message, so this one may be dropped", step.identity), true)
 		return
 	}
-	x.Hazard(fmt.Sprintf("step %s has already sent a message with another value or recipient, which stays in effect: "+
+	x.Fail(fmt.Errorf("step %s: %w, which stays in effect: "+
 		"to send this one too, run `fanfold job retry %s --from %s:%d --resend`",
-		step.identity, x.key.job, x.host().Assignment().GetStep(), step.number))
+		step.identity, ErrMessageChanged, x.key.job, x.host().Assignment().GetStep(), step.number))
 }
 
-// Equals reports whether an input is the recorded one, except for zero fields that its type has gained
-// or lost. A replay ignores any added field, but its value may be the reason for a rewind.
+// Equals reports whether an input is the recorded one, except for zero fields that its type has
+// gained or lost. A replay ignores any added field, but its value may be the reason for a rewind.
 func (in *Input) Equals(recorded []byte) bool {
 	now, _ := parse(in.Doc)
 	if then, _ := parse(recorded); reflect.DeepEqual(then, now) {

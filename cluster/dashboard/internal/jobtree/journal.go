@@ -188,3 +188,12 @@ func (h *history) addEntry(n *Node) {
 	}
 	h.add(e.GetFinishedMs(), n, n.Look(), because(ended, e.GetError().GetMessage()), "")
 }
+
+// RewindAtEnd returns the place after the entry n if that is the last of a held function, and
+// otherwise "". A step that has begun and a changed message have no entry.
+func (n *Node) RewindAtEnd() string {
+	if j := n.Parent.Journal; j.GetHeld() != "" && n.Entry.GetNumber() == j.GetCount() {
+		return fmt.Sprintf("%s:%d", n.Parent.Step.GetName(), j.GetCount()+1)
+	}
+	return ""
+}

@@ -24,7 +24,7 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 func jobRetryCmd(a *cli.App) *cobra.Command {
 	var dryRun, resend bool
 	var from string
-	cmd := onJob(a, "retry ID [--from ENTRY]", "Retry a failed or canceled job from where it stopped, or rewind a held one",
+	cmd := onJob(a, "retry ID [--from ENTRY]", "Retry a failed or canceled job, or rewind a held one",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if resend && from == "" {
 				return exit.Usagef("--resend needs --from")
