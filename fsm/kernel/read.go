@@ -96,6 +96,12 @@ func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
 	return r
 }
 
+// PlanRewind is manage.PlanRewind for an existing job.
+func (v *View) PlanRewind(id record.JobID, cut *fsmpb.JournalCut) (*manage.Rewind, *refusal.Refusal) {
+	a := v.ancestry()
+	return manage.PlanRewind(a, a.Job(id), cut)
+}
+
 // Descends reports whether a job is ancestor itself or one of its attached descendants.
 func (v *View) Descends(id, ancestor record.JobID) bool {
 	return manage.Descends(v.ancestry(), id, ancestor)

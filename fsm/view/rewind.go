@@ -9,14 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-func (v View) planRewind(id record.JobID, cut *fsmpb.JournalCut) (*manage.Rewind, *refusal.Refusal) {
-	a := manage.StoredAncestry{Reader: v.Disk, Graphs: &v.M.Graphs, Version: v.State.Version}
-	return manage.PlanRewind(a, a.Job(id), cut)
-}
 
 // RetryPlanFrom is RetryPlan for a retry from a journal entry. For an unfinished job, it lists only
 // the function.
@@ -29,7 +23,7 @@ func (v View) RetryPlanFrom(id record.JobID, from string) (plan []RerunStep, par
 	if err != nil {
 		return nil, false, err
 	}
-	rewind, r := v.planRewind(id, cut)
+	rewind, r := v.PlanRewind(id, cut)
 	if r == nil && rewind.Root != nil {
 		r = v.MayRetry(rewind.Root.ID)
 	}
@@ -59,7 +53,7 @@ func (v View) RetryPlanFrom(id record.JobID, from string) (plan []RerunStep, par
 // cut is from JournalCut of the same view.
 func (v View) RewindNote(id record.JobID, cut *fsmpb.JournalCut) (note string, err error) {
 	defer record.Catch(&err)
-	if rewind, r := v.planRewind(id, cut); r == nil { // the command reports a refusal
+	if rewind, r := v.PlanRewind(id, cut); r == nil { // the command reports a refusal
 		note = v.describeRewind(rewind)
 	}
 	return note, nil
