@@ -54,6 +54,9 @@ func payer(amount *atomic.Int64, mail *sdk.Task[string, string]) *sdk.Task[int, 
 
 func TestRewind_SendsAChangedMessageOnlyOnRequest(t *testing.T) {
 	inWorld(t, func(w *world) {
+		codec, err := sdk.NewAESGCM("k", map[string][]byte{"k": make([]byte, 32)}) // it hides the receipts
+		w.must(err)
+		w.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Codec = codec })
 		var amount atomic.Int64
 		amount.Store(10)
 		mail := w.task("mail")
