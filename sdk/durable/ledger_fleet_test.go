@@ -252,6 +252,9 @@ func (f *ledgerFleet) deploy(release codeRelease, aWhile func()) (held []*ledger
 	f.start(release)
 	aWhile()
 	for _, j := range f.jobs {
+		if j.faulty { // it may have finished, and expired
+			continue
+		}
 		predicted := slices.ContainsFunc(report.Findings, func(x durable.Finding) bool {
 			return x.Job == j.function && x.Verdict == durable.Held
 		})

@@ -100,8 +100,12 @@ func TestDifferential_EffectsAcrossARewind(t *testing.T) {
 				f.send(p.function, 0)
 			}
 		}
-		f.deploy(beforeChange, func() { time.Sleep(2 * longestWait) })
+		f.deploy(beforeChange, awaitOffers)
 		f.drain()
+		for _, p := range repairs {
+			f.checkStopped(p)
+		}
+		repairs = slices.DeleteFunc(repairs, func(p repair) bool { return p.faulty })
 		if fullTier && first/programsPerFleet%3 == 1 { // longer than a signal's key is remembered
 			f.must(f.services.Stop())
 			time.Sleep(25 * time.Hour)
@@ -115,16 +119,25 @@ func TestDifferential_EffectsAcrossARewind(t *testing.T) {
 		for _, p := range repairs {
 			f.checkRepaired(p)
 		}
+		// Check runs no step, so it can know of a changed message only once a job has reached it.
+		f.drain()
+		f.deploy(beforeChange, awaitOffers)
 	})
 }
 
-func (f *ledgerFleet) rewind(p repair) {
+// awaitOffers lets a new worker try every job.
+func awaitOffers() { time.Sleep(2 * longestWait) }
+
+func (f *ledgerFleet) checkStopped(p repair) {
 	if p.ending != "fail" && !f.isHeld(p.ledgerJob) {
 		f.fault(p.ledgerJob, "not held after the rollback")
 	}
 	if want := p.bad.effects(); !slices.Equal(f.effectsOf(p.ledgerJob), want) {
 		f.fault(p.ledgerJob, "wrong effects before the rewind\nplain:   %q", want)
 	}
+}
+
+func (f *ledgerFleet) rewind(p repair) {
 	if err := f.Client().RetryFrom(f.ctx, p.function, fmt.Sprint(p.entry())); err != nil {
 		f.fault(p.ledgerJob, "the rewind is rejected: entry %d: %v", p.entry(), err)
 	}
