@@ -394,6 +394,7 @@ func (features) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
 // Upgraded repairs the state that bugs of earlier versions left behind. from is the previous
 // cluster version.
 func (features) Upgraded(t *kernel.Tx, from uint32) {
+	catalog.Upgraded(t.Core(), from)
 	if from < meta.VersionNamespaceIDs && t.Since(meta.VersionNamespaceIDs) {
 		namespaces.In(t).ResumeDeletions()
 	}

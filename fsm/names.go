@@ -517,6 +517,8 @@ type (
 	FailingWorker = view.FailingWorker
 	// HeldFunction describes the held jobs of one durable function.
 	HeldFunction = view.HeldFunction
+	// GraphConflict is a workflow for which workers have different graphs.
+	GraphConflict = catalog.Conflict
 	// LostWorker describes a session that ended without a graceful shutdown.
 	LostWorker = meter.LostWorker
 	// LostTask is a task that a lost worker held.

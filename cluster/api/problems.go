@@ -60,6 +60,9 @@ func (s *server) listProblems(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1
 	if facts.Held, err = v.HeldFunctions(); err != nil {
 		return nil, err
 	}
+	if facts.Conflicts, err = v.GraphConflicts(ns); err != nil {
+		return nil, err
+	}
 	if len(facts.Failing) > 0 {
 		facts.Succeeded = s.host.Machine().LastSuccesses(ns)
 	}

@@ -47,7 +47,7 @@ func (s *server) SetSchedule(
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
 			schedule := q.GetSchedule()
 			if byName(schedule) {
-				w, err := s.lookUp(ctx, eng, schedule.GetNamespace(), schedule.GetWorkflow())
+				w, err := s.lookUp(ctx, eng, schedule)
 				if err != nil {
 					return nil, err
 				}

@@ -275,7 +275,9 @@ func (s *server) submitWithWarnings(
 		if r.GetError() != nil || r.GetExisting() {
 			continue
 		}
-		if last == nil || j.GetNamespace() != last.GetNamespace() || j.GetWorkflow() != last.GetWorkflow() || !bytes.Equal(j.GetGraph(), last.GetGraph()) {
+		if last == nil || j.GetNamespace() != last.GetNamespace() || j.GetWorkflow() != last.GetWorkflow() ||
+			j.GetOptions().GetVersion() != last.GetOptions().GetVersion() ||
+			!bytes.Equal(j.GetGraph(), last.GetGraph()) {
 			last, notes = j, s.warningsFor(j)
 		}
 		r.Notes = notes
@@ -290,7 +292,7 @@ func (s *server) warningsFor(j *apiv1.Job) (notes []string) {
 	}
 	graph := j.GetGraph()
 	if len(graph) == 0 {
-		w, _ := withView(s, &apiv1.GetWorkflowRequest{Namespace: ns, Name: j.GetWorkflow()}, s.currentWorkflow)
+		w, _ := withView(s, workflowRequest(j), s.currentWorkflow)
 		graph = w.GetGraph()
 	}
 	if d := s.host.Machine().Declarations(); d.Any() {

@@ -69,7 +69,7 @@ func (s *server) currentWorkflow(v *fsm.View, q *apiv1.GetWorkflowRequest) (*api
 	if err := cmp.Or(err, convert.CheckName("workflow", q.GetName()), s.requireCatalog()); err != nil {
 		return nil, err
 	}
-	stored, err := v.Workflow(ns, q.GetName())
+	stored, err := v.PinnedWorkflow(ns, q.GetName(), q.GetVersion())
 	if errors.Is(err, fsm.ErrNotFound) {
 		return nil, unknownWorkflow(v, ns, q.GetName())
 	} else if err != nil {
@@ -100,13 +100,26 @@ func unknownWorkflow(v *fsm.View, namespace, name string) error {
 type nameResolver struct {
 	s     *server
 	eng   *engine.Engine
-	found map[[2]string]func() (*apiv1.Workflow, error)
+	found map[[3]string]func() (*apiv1.Workflow, error)
 	bytes int // of the graphs that it has supplied
 }
 
+// namedStart is a job or a schedule that names its workflow.
+type namedStart interface {
+	GetNamespace() string
+	GetWorkflow() string
+	GetOptions() *apiv1.JobOptions
+}
+
+func workflowRequest(start namedStart) *apiv1.GetWorkflowRequest {
+	return &apiv1.GetWorkflowRequest{
+		Namespace: start.GetNamespace(), Name: start.GetWorkflow(), Version: start.GetOptions().GetVersion(),
+	}
+}
+
 // lookUp returns the definition of a name. It confirms a miss, which a deposed leader could have.
-func (s *server) lookUp(ctx context.Context, eng *engine.Engine, namespace, name string) (*apiv1.Workflow, error) {
-	q := &apiv1.GetWorkflowRequest{Namespace: namespace, Name: name}
+func (s *server) lookUp(ctx context.Context, eng *engine.Engine, start namedStart) (*apiv1.Workflow, error) {
+	q := workflowRequest(start)
 	if err := s.authorize(ctx, q); err != nil { // the error would suggest the namespace's names
 		return nil, err
 	}
@@ -121,12 +134,12 @@ func (s *server) lookUp(ctx context.Context, eng *engine.Engine, namespace, name
 
 // resolve returns a copy of a job that names a workflow. The original may still be forwarded.
 func (r *nameResolver) resolve(ctx context.Context, j *apiv1.Job) (*apiv1.Job, error) {
-	name := [2]string{j.GetNamespace(), j.GetWorkflow()}
+	name := [3]string{j.GetNamespace(), j.GetWorkflow(), j.GetOptions().GetVersion()}
 	if r.found == nil {
-		r.found = map[[2]string]func() (*apiv1.Workflow, error){}
+		r.found = map[[3]string]func() (*apiv1.Workflow, error){}
 	}
 	if r.found[name] == nil {
-		w, err := r.s.lookUp(ctx, r.eng, name[0], name[1])
+		w, err := r.s.lookUp(ctx, r.eng, j)
 		r.found[name] = func() (*apiv1.Workflow, error) { return w, err }
 	}
 	w, err := r.found[name]()

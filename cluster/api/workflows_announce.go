@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -69,6 +70,7 @@ type announcement struct {
 	session uint64
 
 	namespace string
+	version   string
 	warnings  []string
 	stored    bool // another session has the same release
 }
@@ -81,6 +83,7 @@ func (a *announcement) command(v *fsm.View, q *apiv1.AnnounceWorkflowsRequest) (
 		return nil, err
 	}
 	a.namespace = session.Namespace
+	a.version = session.Version
 	c, seen, room := &fsmpb.AnnounceWorkflows{Session: a.session}, map[string]bool{}, uint64(fsm.MaxAnnouncedBytes)
 	for _, given := range q.GetWorkflows() {
 		w, err := a.check(v, given, room)
@@ -122,7 +125,7 @@ func (a *announcement) check(v *fsm.View, given *apiv1.Workflow, room uint64) (w
 	if fsm.AnnouncedBytes(w) > room {
 		return nil, fmt.Errorf("the workflows of a worker are limited to %d MiB", fsm.MaxAnnouncedBytes>>20)
 	}
-	return w, a.checkReplaced(v, w.Name)
+	return w, cmp.Or(a.checkReplaced(v, w.Name, ""), a.checkReplaced(v, w.Name, a.version))
 }
 
 func (a *announcement) setGraph(w *fsmpb.Workflow, given *apiv1.Workflow) (err error) {
@@ -141,11 +144,11 @@ func (a *announcement) setGraph(w *fsmpb.Workflow, given *apiv1.Workflow) (err e
 }
 
 // checkReplaced keeps a scoped worker from taking over a name whose jobs run in other queues.
-func (a *announcement) checkReplaced(v *fsm.View, name string) error {
+func (a *announcement) checkReplaced(v *fsm.View, name, version string) error {
 	if !a.actor.ScopedToQueues() {
 		return nil
 	}
-	old, err := v.Workflow(a.namespace, name)
+	old, err := v.PinnedWorkflow(a.namespace, name, version)
 	if errors.Is(err, fsm.ErrNotFound) {
 		return nil
 	} else if err != nil {

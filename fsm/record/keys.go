@@ -93,6 +93,9 @@ import "encoding/binary"
 //	51 r <namespace> 00 <release>          release: its workflows' names, and how many sessions have it
 //	51 s <session u64>                     the release of a session
 //	51 u <namespace> 00                    size of a namespace's definitions
+//	51 v <namespace> 00 <version> 00 <release>   how many sessions of a version have a release
+//	51 w <namespace> 00 <version> 00 <name>      last definition of a workflow in a worker version
+//	51 x <namespace> 00                    the versions under 51 w, and their total size
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
 //	30 <hash>                              webhook receipt: a message that has become a job

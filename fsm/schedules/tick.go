@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/catalog"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
@@ -167,7 +168,8 @@ func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outco
 	} else {
 		graph, options := s.graph, s.jobOptions(s.toWall(t.Clock(), at))
 		if s.byName {
-			if current, defaults := catalog.Current(t.Core(), s.namespace, s.workflow); current != nil {
+			o, _ := job.ParseOptions(s.options) // SetSchedule has checked them
+			if current, defaults := catalog.Current(t.Core(), s.namespace, s.workflow, o.GetVersion()); current != nil {
 				graph, options = current, slices.Concat(defaults, options) // the later fields win
 			}
 		}

@@ -34,6 +34,7 @@ type Facts struct {
 	Held       []fsm.HeldFunction  // of all namespaces
 	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing
 	Retrying   map[string]*Retries // by task
+	Conflicts  []fsm.GraphConflict
 	Schedules  []*fsm.ScheduleView
 	KeyWaiters map[fsm.JobID]uint64 // for the jobs of Attempts
 	// The dead compensation jobs, and the dead jobs that could not get one; newest first.
@@ -79,6 +80,7 @@ var checks = []check{
 	{"INTERRUPTED", (*Facts).interruptedTasks, "more tasks keep being interrupted by shutdowns", []string{"worker", "list", "--lost"}},
 	{"NOT_STOPPING", (*Facts).attemptsNotStopping, "more canceled tasks have not stopped", []string{"worker", "list"}},
 	{"ISOLATION", (*Facts).isolatingQueues, "more queues are isolating tasks", []string{"worker", "list", "--lost"}},
+	{"GRAPH_CONFLICT", (*Facts).conflictingGraphs, "more workflows have several graphs", []string{"workflow", "list"}},
 	{"QUEUE_PAUSED", (*Facts).pausedQueues, "more queues are paused", []string{"queue", "list"}},
 	{"BACKED_UP", (*Facts).backedUpQueues, "more queues are backed up", []string{"queue", "list"}},
 	{"THROTTLED", (*Facts).throttledQueues, "more queues are throttled", []string{"limit", "list"}},

@@ -45,7 +45,7 @@ func Announce(t *txn.Tx, c *fsmpb.AnnounceWorkflows) txn.Answer {
 	switch {
 	case s == nil:
 		return txn.Reject(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
-	case len(c.Release) != 16:
+	case len(c.Release) != releaseIDBytes:
 		return txn.Reject(refusal.CodeInvalid, "a release has 16 bytes")
 	case s.Draining || t.Get(keySession(s.ID)) != nil:
 		return txn.Answer{}
@@ -62,6 +62,7 @@ func Announce(t *txn.Tx, c *fsmpb.AnnounceWorkflows) txn.Answer {
 	t.Spend(txn.KeyCost + len(r.definitions)/8)
 	t.Set(at, r.encode())
 	t.Set(keySession(s.ID), bytes.Clone(at))
+	joinVersion(t, s, at)
 	return txn.Answer{}
 }
 
@@ -77,6 +78,7 @@ func Withdraw(t *txn.Tx, session uint64) {
 	}
 	t.Del(keySession(session))
 	r := decodeRelease(t.MustGet(at))
+	leaveVersion(t, s, at, r)
 	if r.sessions--; r.sessions > 0 {
 		t.Set(at, r.encode())
 		return
@@ -85,7 +87,7 @@ func Withdraw(t *txn.Tx, session uint64) {
 	open(t, s.Namespace).remove(r.definitions)
 }
 
-// RemoveSome deletes up to limit retired definitions of a namespace, and returns their number.
+// RemoveSome deletes up to limit retired or archived records of a namespace, and counts them.
 func RemoveSome(t *txn.Tx, namespace string, limit int) (removed int) {
 	if !t.Since(meta.VersionCatalog) {
 		return 0
@@ -97,11 +99,17 @@ func RemoveSome(t *txn.Tx, namespace string, limit int) (removed int) {
 	if removed > 0 {
 		n.save()
 	}
-	return removed
+	return removed + n.shrinkArchive(limit-removed)
 }
 
-// Current returns the graph and the job options of a name, or nil if it is unknown.
-func Current(t *txn.Tx, namespace, name string) (graph, options []byte) {
+// Current returns the graph and the job options of a name, or nil if it is unknown. version is
+// that of a pinned job, whose workers take precedence.
+func Current(t *txn.Tx, namespace, name, version string) (graph, options []byte) {
+	if version != "" && t.Since(meta.VersionPinnedGraphs) {
+		if w := readerOf(t).ofVersion(namespace, name, version); w != nil {
+			return GraphOf(w), w.Options
+		}
+	}
 	w := first(t, definitionsOf(namespace, name))
 	if w == nil {
 		w = decodeWorkflow(t.Get(key(partRetired, namespace, name)))

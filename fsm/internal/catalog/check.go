@@ -3,6 +3,7 @@ package catalog
 import (
 	"strings"
 
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -22,6 +23,12 @@ func Check(c *kernel.Checker) {
 		case partUsage:
 			balance["live bytes of "+namespace] -= int64(decodeUsage(b).live)
 			balance["retired bytes of "+namespace] -= int64(decodeUsage(b).retired)
+		case partArchived:
+			balance["archived bytes of "+namespace] += int64(Size(decodeWorkflow(b)))
+		case partArchive:
+			balance["archived bytes of "+namespace] -= int64(decodeArchive(b).size)
+		case partMembers:
+			balance[string(k)] -= int64(decodeMembers(b))
 		case partRelease:
 			r := decodeRelease(b)
 			balance[string(k)] -= int64(r.sessions)
@@ -31,6 +38,9 @@ func Check(c *kernel.Checker) {
 		case partSession:
 			if s := c.M.Session(record.BigEndian.Uint64(k[2:])); s != nil && !s.Draining {
 				balance[string(b)]++
+				if s.Version != "" && c.M.State.Version >= meta.VersionPinnedGraphs {
+					balance[string(keyMembers(s, b))]++
+				}
 			}
 		}
 	}

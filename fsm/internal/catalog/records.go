@@ -14,11 +14,22 @@ const (
 	partRelease    = 'r'
 	partSession    = 's'
 	partUsage      = 'u'
+	partMembers    = 'v'
+	partArchived   = 'w'
+	partArchive    = 'x'
 )
+
+const releaseIDBytes = 16
 
 func key(part byte, namespace, rest string) []byte {
 	return append([]byte{record.TagCatalog, part}, namespace+"\x00"+rest...)
 }
+
+func keyOfVersion(part byte, namespace, version, rest string) []byte {
+	return key(part, namespace, version+"\x00"+rest)
+}
+
+func keyArchive(namespace string) []byte { return key(partArchive, namespace, "") }
 
 func keySession(id uint64) []byte {
 	return record.BigEndian.AppendUint64([]byte{record.TagCatalog, partSession}, id)
@@ -97,4 +108,41 @@ func decodeUsage(b []byte) (u usage) {
 		d.End()
 	}
 	return u
+}
+
+func encodeMembers(sessions uint64) []byte {
+	e := record.NewEncoder(4)
+	e.Uint(sessions)
+	return e
+}
+
+func decodeMembers(b []byte) (sessions uint64) {
+	if b != nil {
+		d := record.NewDecoder("sessions of a version", b)
+		sessions = d.Uint()
+		d.End()
+	}
+	return sessions
+}
+
+// archive lists the worker versions of a namespace that have archived definitions.
+type archive struct {
+	versions []string // in the order in which they last left a release
+	size     uint64   // of their definitions, by Size
+}
+
+func (a archive) encode() []byte {
+	e := record.NewEncoder(16 * len(a.versions))
+	e.Strs(a.versions)
+	e.Uint(a.size)
+	return e
+}
+
+func decodeArchive(b []byte) (a archive) {
+	if b != nil {
+		d := record.NewDecoder("archive of workflows", b)
+		a = archive{d.Strs(), d.Uint()}
+		d.End()
+	}
+	return a
 }

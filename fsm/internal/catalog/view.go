@@ -27,6 +27,13 @@ func (v View) scan(prefix []byte, f func(key, value []byte) bool) {
 	v.Disk.Scan(prefix, record.PrefixEnd(prefix), f)
 }
 
+func (v View) each(prefix []byte, f func(key, value []byte)) {
+	v.scan(prefix, func(k, b []byte) bool {
+		f(k, b)
+		return true
+	})
+}
+
 // HasRelease reports whether a session has announced a release.
 func (v View) HasRelease(namespace string, release []byte) (has bool, err error) {
 	defer record.Catch(&err)
@@ -56,6 +63,17 @@ func (v View) Workflow(namespace, name string) (w *fsmpb.Workflow, err error) {
 		return nil, job.ErrNotFound
 	}
 	return w, nil
+}
+
+// PinnedWorkflow is Workflow for a job that is pinned to a version, whose workers take precedence.
+func (v View) PinnedWorkflow(namespace, name, version string) (_ *fsmpb.Workflow, err error) {
+	defer record.Catch(&err)
+	if version != "" {
+		if w := (reader{v.Disk.Get, v.each}).ofVersion(namespace, name, version); w != nil {
+			return w, nil
+		}
+	}
+	return v.Workflow(namespace, name)
 }
 
 // Workflows lists, by name, what has been announced and the tasks of the workers that announce

@@ -113,6 +113,8 @@ const (
 	VersionMessages      = Version8 // the messages of functions have receipts and checksums, and wait at limits
 	VersionDirectSignals = Version8 // a signal for one job of a strict function stays with that job
 
+	VersionPinnedGraphs = Version8 // a pinned job that starts by name gets its version's graph
+
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 	VersionSignalBatches = Version8 // a write may consume buffered signals, and a wait for one signal may gain cases
 	VersionExtraSlots    = Version8 // SetPrefetch.slots

@@ -313,6 +313,7 @@ type GetWorkflowRequest struct {
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,3,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	Version       string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"` // get the graph of a job that is pinned to this worker version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -366,6 +367,13 @@ func (x *GetWorkflowRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *GetWorkflowRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
 }
 
 type GetWorkflowResponse struct {
@@ -435,11 +443,12 @@ const file_v1_workflows_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"K\n" +
 	"\x15ListWorkflowsResponse\x122\n" +
-	"\tworkflows\x18\x01 \x03(\v2\x14.fanfold.v1.WorkflowR\tworkflows\"\x81\x01\n" +
+	"\tworkflows\x18\x01 \x03(\v2\x14.fanfold.v1.WorkflowR\tworkflows\"\x9b\x01\n" +
 	"\x12GetWorkflowRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x129\n" +
-	"\vconsistency\x18\x03 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"G\n" +
+	"\vconsistency\x18\x03 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"G\n" +
 	"\x13GetWorkflowResponse\x120\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x14.fanfold.v1.WorkflowR\bworkflowB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 

@@ -22,8 +22,10 @@ func WorkflowFlags(cmd *cobra.Command, name *string, files *[]string) {
 }
 
 // RegisteredWorkflow returns the workflow that --workflow names, or nil without that flag. hasGraph
-// says that the command has a graph file or --task too.
-func (a *App) RegisteredWorkflow(ctx context.Context, namespace, name string, hasGraph bool) (*apiv1.Workflow, error) {
+// says that the command has a graph file or --task too. version is that of a pinned job.
+func (a *App) RegisteredWorkflow(
+	ctx context.Context, namespace, name, version string, hasGraph bool,
+) (*apiv1.Workflow, error) {
 	if name == "" {
 		return nil, nil
 	}
@@ -34,7 +36,8 @@ func (a *App) RegisteredWorkflow(ctx context.Context, namespace, name string, ha
 	if err != nil {
 		return nil, err
 	}
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetWorkflow, &apiv1.GetWorkflowRequest{Namespace: namespace, Name: name})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetWorkflow,
+		&apiv1.GetWorkflowRequest{Namespace: namespace, Name: name, Version: version})
 	return answer.GetWorkflow(), err
 }
 

@@ -18,6 +18,7 @@ var problemSubjects = map[string]string{
 	"FAILING": "tasks", "HELD": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
 	"NOT_COMPENSATED": "tasks", "SCHEDULE_BLOCKED": "tasks", "KEY_HELD": "tasks",
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "WORKER_FAILING": "workers", "NOT_STOPPING": "workers", "INTERRUPTED": "workers",
+	"GRAPH_CONFLICT": "workers",
 }
 
 // maxNamespaceFailures ends the checks of a cluster that cannot answer, where each costs a timeout.

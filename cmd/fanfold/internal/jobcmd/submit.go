@@ -89,7 +89,7 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if f.wait && f.job.request != "" {
 		return exit.Usagef("--wait and --request are mutually exclusive: --request waits for the reply")
 	}
-	registered, err := a.RegisteredWorkflow(ctx, f.namespace, f.workflow, f.task != "" || len(args) > 0)
+	registered, err := a.RegisteredWorkflow(ctx, f.namespace, f.workflow, f.job.version, f.task != "" || len(args) > 0)
 	if err == nil {
 		f.input, err = cli.FilesInput(registered, f.files, f.input)
 	}

@@ -61,7 +61,8 @@ stays paused.`,
 			if err := times.checkEnd(m); err != nil {
 				return err
 			}
-			registered, err := a.RegisteredWorkflow(cmd.Context(), namespace, workflow, task != "" || len(args) > 1)
+			registered, err := a.RegisteredWorkflow(cmd.Context(), namespace, workflow, m.GetOptions().GetVersion(),
+				task != "" || len(args) > 1)
 			if err == nil {
 				inputFlag, err = cli.FilesInput(registered, files, inputFlag)
 			}
