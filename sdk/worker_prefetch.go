@@ -21,7 +21,7 @@ const (
 	prefetchAhead   = 10 * time.Millisecond // how much work to prefetch
 	prefetchShort   = 5 * time.Millisecond  // longer tasks are not prefetched
 	prefetchHold    = 50 * time.Millisecond // a task that has waited this long is released
-	prefetchPause   = time.Second           // prefetch then stops for this long, doubling each time,
+	prefetchPause   = time.Second           // prefetch is then halved for this long, doubling each time,
 	prefetchPauseTo = time.Minute           // up to this
 	prefetchReset   = 10                    // the doubling resets after this many pauses' time without a release
 	prefetchBytes   = 4 << 20               // total size of prefetched inputs
@@ -45,7 +45,8 @@ type lane struct {
 	changed bool // asked must be sent
 	sent    bool // a count has been sent in this session
 	pause   time.Duration
-	until   time.Time // prefetch does not grow before this time
+	until   time.Time // the end of the pause
+	ceiling int       // upper limit of asked during the pause
 
 	// The current measurement: the number, total duration and total input size of finished
 	// attempts, and whether all slots were busy at some point.
@@ -171,8 +172,11 @@ func (l *lane) adapt(now time.Time) bool {
 	l.took = 0
 	l.bytes = 0
 	l.full = false
+	if now.Before(l.until) {
+		want = min(want, l.ceiling)
+	}
 	switch {
-	case want > l.asked && (!full || now.Before(l.until)): // no backlog, or a recent release
+	case want > l.asked && !full: // no backlog
 		return false
 	case want > l.asked/2 && want < l.asked*2: // too small a change for a log entry
 		return false
@@ -279,15 +283,23 @@ func (s *session) isOver(w *journalWrite) bool {
 	return w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil) || a.leaseLost.Load() || s.running[a.fence] != a
 }
 
-// suspend turns prefetching off for an exponentially growing pause.
+// suspend turns prefetching off until a measurement finds short tasks again, and halves it for an
+// exponentially growing pause. Tasks also become overdue when none is slow, because the worker has
+// fewer CPUs than slots. Turning it off for the whole pause would cost most of the throughput then.
 func (l *lane) suspend() {
+	if l.asked > 0 { // otherwise the tasks were already on their way
+		l.ceiling = l.asked / 2
+	}
+	l.asked, l.changed = 0, true
 	now := time.Now()
+	if now.Before(l.until) {
+		return
+	}
 	if now.Sub(l.until) > prefetchReset*l.pause {
 		l.pause = 0
 	}
 	l.pause = min(max(2*l.pause, prefetchPause), prefetchPauseTo)
 	l.until = now.Add(l.pause)
-	l.asked, l.changed = 0, true
 }
 
 // releaseWaiting releases all prefetched tasks of a lane. Precondition: mu is held.

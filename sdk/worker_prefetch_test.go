@@ -158,6 +158,47 @@ func TestPrefetch_WhatWaitsTooLongIsHandedBack(t *testing.T) {
 	})
 }
 
+func TestPrefetch_AReleaseHalvesItForAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nap := sdk.NewTask("nap", func(_ context.Context, ms int) (int, error) {
+			time.Sleep(time.Duration(ms) * time.Millisecond)
+			return 1, nil
+		})
+		l, stop, done := startWorker(t, sdk.WorkerConfig{Queues: map[string]int{"default": 1}, Prefetch: 100}, nap)
+		s := l.next(t, false)
+		fences := fencesTo(200)
+		// run assigns n tasks, and compares the last count that the worker requests meanwhile.
+		run := func(n int, ms string, want int) {
+			t.Helper()
+			s.assign("nap", ms, 0, fences[:n]...)
+			fences = fences[n:]
+			got := -1
+			for n > 0 {
+				m := <-s.in
+				s.answer(m)
+				s.ack("", m.Reports...)
+				n -= len(m.Reports)
+				for _, q := range m.Prefetch {
+					got = int(q.Slots)
+				}
+			}
+			if got != want {
+				t.Errorf("the worker requests %d, want %d", got, want)
+			}
+		}
+		run(32, "0", 100)
+		for _, half := range []int{50, 25} {
+			run(2, "100", 0)
+			run(32, "0", half)
+		}
+		time.Sleep(time.Second)
+		run(32, "0", 100)
+		stop()
+		go s.leave()
+		<-done
+	})
+}
+
 func TestPrefetch_RevokedWhileItWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ran atomic.Int64
