@@ -138,7 +138,9 @@ func (f *ledgerFleet) checkStopped(p repair) {
 }
 
 func (f *ledgerFleet) rewind(p repair) {
-	if err := f.Client().RetryFrom(f.ctx, p.function, fmt.Sprint(p.entry())); err != nil {
+	if len(p.bad.operations) == 0 { // it has failed at once, so there is no entry to name
+		f.must(p.Retry(f.ctx))
+	} else if err := f.Client().RetryFrom(f.ctx, p.function, fmt.Sprint(p.entry())); err != nil {
 		f.fault(p.ledgerJob, "the rewind is rejected: entry %d: %v", p.entry(), err)
 	}
 	if p.faulty || p.function != p.ID() {
