@@ -58,24 +58,29 @@ func shipFunction(file string) sdk.Registrable {
 
 // tally: runs a worker for tallyFunction until the script ends.
 func scriptTally(ts *testscript.TestScript, _ bool, _ []string) {
-	runWorker(ts, tallyFunction, doubleTask, shipFunction(ts.MkAbs("carrier")))
+	runWorker(ts, "", tallyFunction, doubleTask, shipFunction(ts.MkAbs("carrier")))
 }
 
 // catalog: runs a worker that registers two workflows and a task.
-func scriptCatalog(ts *testscript.TestScript, _ bool, _ []string) {
+func scriptCatalog(ts *testscript.TestScript, _ bool, args []string) {
 	count := sdk.NewTask("count", func(_ context.Context, lines []string) (int, error) {
 		return len(strings.Fields(strings.Join(lines, " "))), nil
 	})
 	pattern := sdk.NewTask("pattern", func(_ context.Context, s data.Source[string]) (string, error) { return s.Inputs[0].Pattern, nil })
-	runWorker(ts, pattern,
+	if len(args) > 0 { // a worker version whose "twice" lacks a step
+		short := sdk.NewWorkflow("twice", func(in sdk.Ref[[]string]) sdk.Ref[int] { return sdk.Then(in, count) })
+		runWorker(ts, args[0], short)
+		return
+	}
+	runWorker(ts, "", pattern,
 		sdk.NewWorkflow("words", func(in sdk.Ref[[]string]) sdk.Ref[int] { return sdk.Then(in, count) }),
 		sdk.NewWorkflow("twice", func(in sdk.Ref[[]string]) sdk.Ref[int] { return sdk.Then(sdk.Then(in, count), doubleTask) }))
 }
 
-func runWorker(ts *testscript.TestScript, units ...sdk.Registrable) {
+func runWorker(ts *testscript.TestScript, version string, units ...sdk.Registrable) {
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{ts.Getenv("FANFOLD_ADDR")}})
 	ts.Check(err)
-	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{Version: version})
 	worker.Register(units...)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
