@@ -138,8 +138,7 @@ func readReceipt(ctx context.Context) ([]byte, error) {
 		return []byte("null"), nil
 	}
 	running, _ := replay.StepOf(ctx)
-	step := running.Proto()
-	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: fmt.Sprintf("%s#%d", step.Name, step.Occurrence)}
+	ref := &apiv1.JournalRef{Step: a.msg.Step, Receipt: running.ReceiptName()}
 	c := a.session.worker.client
 	what := &apiv1.ReadValueRequest_Journal{Journal: ref}
 	doc, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: a.msg.Job, What: what})

@@ -81,6 +81,12 @@ func (d delivery) run(ctx context.Context) (receipt, error) {
 	return r, err
 }
 
+// differs implements replay.StepOptions.Differs.
+func (d delivery) differs(doc []byte) bool {
+	earlier, rejected, _ := decodeReceipt(doc) // run reports the error
+	return earlier != nil && !rejected && !d.repeats(earlier)
+}
+
 func (d delivery) repeats(earlier *receipt) bool {
 	sameStart := d.start == nil || d.start.Equals(earlier.Start)
 	return bytes.Equal(earlier.To, d.address) && d.input.Equals(earlier.Value) && sameStart
@@ -103,6 +109,10 @@ func earlierReceipt(ctx context.Context) (r *receipt, rejected bool, err error) 
 	if err != nil {
 		return nil, false, err
 	}
+	return decodeReceipt(doc)
+}
+
+func decodeReceipt(doc []byte) (r *receipt, rejected bool, err error) {
 	var kept struct {
 		Rejected bool            `json:"rejected"`
 		Sent     json.RawMessage `json:"sent"`

@@ -64,15 +64,16 @@ func (m message) send(ctx context.Context) (id string, err error) {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("%s: %v", m.step, err)})
 	}
 	to := digest(address)
+	d := delivery{m, x, to, input, start}
 	run := func(ctx context.Context) ([]byte, error) {
-		r, err := delivery{m, x, to, input, start}.run(ctx)
+		r, err := d.run(ctx)
 		if err != nil {
 			return nil, err
 		}
 		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
 	}
 	var sent receipt
-	e := x.Step(ctx, m.step, replay.StepOptions{}, run, decoder(ctx, "result", &sent))
+	e := x.Step(ctx, m.step, replay.StepOptions{Differs: d.differs}, run, decoder(ctx, "result", &sent))
 	if e.Err == nil {
 		x.CheckSent(e, string(sent.To) == string(to), sent.Value, input)
 		if start != nil {

@@ -601,10 +601,13 @@ type ListJournalResponse struct {
 	Awaited    []uint64               `protobuf:"varint,9,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`                  // while the function is suspended: the entries that it waits for
 	WaitingFor string                 `protobuf:"bytes,10,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"` // the same, as a line of text
 	// The step that is running (STARTED), or whose last attempt has failed (RETRY). It is no entry yet.
-	Current       *JournalEntry `protobuf:"bytes,11,opt,name=current,proto3" json:"current,omitempty"`
-	Held          string        `protobuf:"bytes,12,opt,name=held,proto3" json:"held,omitempty"`      // why the function is held; "": it is not
-	Undone        uint32        `protobuf:"varint,13,opt,name=undone,proto3" json:"undone,omitempty"` // as in Assignment
-	Begun         *JournalEntry `protobuf:"bytes,14,opt,name=begun,proto3" json:"begun,omitempty"`    // as in JournalExcerpt
+	Current *JournalEntry `protobuf:"bytes,11,opt,name=current,proto3" json:"current,omitempty"`
+	Held    string        `protobuf:"bytes,12,opt,name=held,proto3" json:"held,omitempty"`      // why the function is held; "": it is not
+	Undone  uint32        `protobuf:"varint,13,opt,name=undone,proto3" json:"undone,omitempty"` // as in Assignment
+	// As in JournalExcerpt:
+	Begun         *JournalEntry `protobuf:"bytes,14,opt,name=begun,proto3" json:"begun,omitempty"`
+	HasReceipts   bool          `protobuf:"varint,15,opt,name=has_receipts,json=hasReceipts,proto3" json:"has_receipts,omitempty"`
+	Resend        bool          `protobuf:"varint,16,opt,name=resend,proto3" json:"resend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -737,6 +740,20 @@ func (x *ListJournalResponse) GetBegun() *JournalEntry {
 	return nil
 }
 
+func (x *ListJournalResponse) GetHasReceipts() bool {
+	if x != nil {
+		return x.HasReceipts
+	}
+	return false
+}
+
+func (x *ListJournalResponse) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
+}
+
 var File_v1_journal_proto protoreflect.FileDescriptor
 
 const file_v1_journal_proto_rawDesc = "" +
@@ -803,7 +820,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"withValues\x129\n" +
 	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
 	"\fwith_current\x18\n" +
-	" \x01(\bR\vwithCurrent\"\xaf\x03\n" +
+	" \x01(\bR\vwithCurrent\"\xea\x03\n" +
 	"\x13ListJournalResponse\x122\n" +
 	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -821,7 +838,9 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\acurrent\x18\v \x01(\v2\x18.fanfold.v1.JournalEntryR\acurrent\x12\x12\n" +
 	"\x04held\x18\f \x01(\tR\x04held\x12\x16\n" +
 	"\x06undone\x18\r \x01(\rR\x06undone\x12.\n" +
-	"\x05begun\x18\x0e \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begunB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x05begun\x18\x0e \x01(\v2\x18.fanfold.v1.JournalEntryR\x05begun\x12!\n" +
+	"\fhas_receipts\x18\x0f \x01(\bR\vhasReceipts\x12\x16\n" +
+	"\x06resend\x18\x10 \x01(\bR\x06resendB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_journal_proto_rawDescOnce sync.Once

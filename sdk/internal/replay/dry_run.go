@@ -10,6 +10,8 @@ import (
 type DryRun struct {
 	// ReadInput replaces Host.ReadInput.
 	ReadInput func(job string) ([]byte, error)
+	// ReadReceipt returns what apiv1.JournalRef.Receipt names. It is nil without a cluster.
+	ReadReceipt func(name string) ([]byte, error)
 	// Deviation is set if a function that is not strict departs from the journal.
 	Deviation atomic.Pointer[HeldError]
 	// Loss is set if a recorded value would be lost; see CheckFields.

@@ -36,10 +36,31 @@ func (x *Execution) MessageChanged() {
 		x.host().Warn(fmt.Sprintf("step %s has sent another message, so this one may be dropped", step.identity), true)
 		return
 	}
+	x.holdMessage(step.identity)
+}
+
+func (x *Execution) holdMessage(step identity) {
 	x.Fail(fmt.Errorf("step %s: %w, which stays in effect: "+
 		"to send this one too, run `fanfold job retry %s --from %s:%d --resend`",
-		step.identity, ErrMessageChanged, x.key.job, x.host().Assignment().GetStep(), step.number))
+		step, ErrMessageChanged, x.key.job, x.host().Assignment().GetStep(), len(x.entries)+1))
 }
+
+// predictMessage holds a dry run whose next step would find that its message has changed.
+func (x *Execution) predictMessage(step identity, differs func(receipt []byte) bool) {
+	if !x.strict || x.dry.ReadReceipt == nil || !x.host().Assignment().GetJournal().GetHasReceipts() || x.MayResend() {
+		return
+	}
+	receipt, err := x.dry.ReadReceipt(step.ReceiptName())
+	if err != nil {
+		x.giveUp(err)
+	}
+	if differs(receipt) {
+		x.holdMessage(step)
+	}
+}
+
+// ReceiptName returns the name under which a rewind keeps the message of a step.
+func (id identity) ReceiptName() string { return fmt.Sprintf("%s#%d", id.name, id.occurrence) }
 
 // Equals reports whether an input is the recorded one, except for zero fields that its type has
 // gained or lost. A replay ignores any added field, but its value may be the reason for a rewind.

@@ -84,6 +84,8 @@ type StepOptions struct {
 	Pure      bool   // it has no effect, and so needs no compensation
 	Retry     []byte // see apiv1.JournalRecord
 	TimeoutMS int64
+	// Differs is set for a message. It reports whether a receipt shows another one that has had its effect.
+	Differs func(receipt []byte) bool
 }
 
 // Step returns the recorded outcome of a step, after running and recording it if there is none. It
@@ -116,6 +118,9 @@ func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run
 // tryStep runs a step once. It returns nil if the attempt has ended and another has resumed the
 // execution, in which case the step may have been recorded elsewhere.
 func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, run StepFunc, into Decoder) *Entry {
+	if x.dry != nil && opts.Differs != nil {
+		x.predictMessage(id, opts.Differs)
+	}
 	x.stopIfDry()
 	timeoutMS := x.host().Assignment().GetTimeoutMs()
 	if timeoutMS > 0 && opts.TimeoutMS > timeoutMS { // the cluster would end the attempt before that

@@ -56,7 +56,8 @@ func Decode(data []byte) (all []*Journal, err error) {
 		if !complete(task.Journal) {
 			return nil, errors.New("entries are missing")
 		}
-		all = append(all, &Journal{task, func(_ context.Context, job string) ([]byte, error) { return f.CallInputs[job], nil }})
+		callInput := func(_ context.Context, job string) ([]byte, error) { return f.CallInputs[job], nil }
+		all = append(all, &Journal{Task: task, callInput: callInput})
 	}
 	return all, nil
 }

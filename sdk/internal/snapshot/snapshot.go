@@ -22,6 +22,8 @@ type Journal struct {
 	Task *apiv1.Assignment // its excerpt is complete
 	// callInput returns the input of a child job, or nil if that is gone. Most replays need none.
 	callInput func(ctx context.Context, job string) ([]byte, error)
+	// receipt reads what a step has sent before a rewind. It is nil without a cluster.
+	receipt func(ctx context.Context, name string) ([]byte, error)
 }
 
 // ErrChanged means that a journal was replaced each time that it was read.
@@ -54,7 +56,7 @@ func Read(ctx context.Context, c *sdk.Client, job *apiv1.JobStatus, i int) (j *J
 	if err != nil {
 		return nil, fmt.Errorf("read the journal of job %s: %w", job.Id, err)
 	}
-	return &Journal{task, r.callInput}, nil
+	return &Journal{Task: task, callInput: r.callInput, receipt: r.receipt}, nil
 }
 
 type reader struct {
@@ -73,7 +75,10 @@ func (r reader) entries(ctx context.Context, task *apiv1.Assignment) error {
 			return err
 		}
 		if x == nil {
-			x = &apiv1.JournalExcerpt{Id: page.JournalId, Count: page.Count, Run: page.Run, Begun: page.Begun}
+			x = &apiv1.JournalExcerpt{
+				Id: page.JournalId, Count: page.Count, Run: page.Run,
+				Begun: page.Begun, HasReceipts: page.HasReceipts, Resend: page.Resend,
+			}
 			if running := page.Current; running != nil { // a deploy will find it recorded or drained
 				x.Begun = &apiv1.JournalEntry{Name: running.Name, Occurrence: running.Occurrence, Number: running.Number}
 			}
@@ -139,9 +144,15 @@ func (r reader) callInput(ctx context.Context, job string) ([]byte, error) {
 	return doc, err
 }
 
+func (r reader) receipt(ctx context.Context, name string) ([]byte, error) {
+	what := &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: r.step, Receipt: name}}
+	return r.value(ctx, &apiv1.ReadValueRequest{Id: r.job.Id, What: what})
+}
+
 // Forget makes the journal independent of its cluster. A call must then get exactly its recorded input.
 func (j *Journal) Forget() {
 	j.callInput = func(context.Context, string) ([]byte, error) { return nil, nil }
+	j.receipt = nil
 }
 
 // Result is how a replay has ended.
@@ -155,13 +166,19 @@ type Result struct {
 func (j *Journal) Replay(ctx context.Context, f link.Function) (Result, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	dry := &replay.DryRun{ReadInput: func(job string) ([]byte, error) {
-		doc, err := j.callInput(ctx, job)
-		if err != nil {
-			abort(err)
+	orAbort := func(read func(context.Context, string) ([]byte, error)) func(string) ([]byte, error) {
+		return func(name string) ([]byte, error) {
+			doc, err := read(ctx, name)
+			if err != nil {
+				abort(err)
+			}
+			return doc, err
 		}
-		return doc, err
-	}}
+	}
+	dry := &replay.DryRun{ReadInput: orAbort(j.callInput)}
+	if j.receipt != nil {
+		dry.ReadReceipt = orAbort(j.receipt)
+	}
 	done := make(chan replay.Outcome, 1)
 	go func() { done <- f(replay.WithDryRun(ctx, dry), j.Task) }()
 	select {

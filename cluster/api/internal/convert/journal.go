@@ -183,7 +183,7 @@ func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse 
 	h := &page.Header
 	res := &apiv1.ListJournalResponse{
 		More: page.More, Step: page.Step, JournalId: h.ID, Count: h.Count, Bytes: h.Bytes, Run: h.Run, WaitingFor: page.Waiting,
-		Held: page.Held, Undone: page.Undone,
+		Held: page.Held, Undone: page.Undone, HasReceipts: h.Messages.Receipts > 0, Resend: h.Messages.Resend,
 	}
 	if step := h.BegunStep(); step != nil {
 		res.Begun = &apiv1.JournalEntry{Name: step.Name, Occurrence: step.Occurrence, Number: h.Count + 1}
