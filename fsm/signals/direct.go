@@ -48,7 +48,7 @@ func (t Tx) setAsideDirect(j *job.Job, in *inbox) *inbox {
 		}
 		for q.count > 0 {
 			seq, l := t.unbuffer(&q)
-			if l.direct || l.rendered { // one that a retry has put back has lost its mark
+			if l.direct {
 				t.buffer(direct, q.name, seq, l.encode())
 				continue
 			}

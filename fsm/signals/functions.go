@@ -25,16 +25,31 @@ func (t Tx) Oldest(j *job.Job, name string) uint64 {
 // Take consumes that signal, and returns its arrival number and the result of receiving it.
 // Precondition: there is one.
 func (t Tx) Take(j *job.Job, name string) (seq uint64, doc []byte) {
+	var e job.Entry
+	doc = t.TakeFor(j, name, &e)
+	return e.Seq, doc
+}
+
+// TakeFor is like Take, and notes in a journal's entry what PutBackFrom needs beside the result.
+func (t Tx) TakeFor(j *job.Job, name string, e *job.Entry) (doc []byte) {
 	in := t.inbox(j)
 	q := in.find(name)
-	seq = q.first
-	return seq, t.take(j, in, q).doc()
+	e.Seq = q.first
+	l := t.take(j, in, q)
+	e.Direct = l.direct
+	return l.doc()
 }
 
 // PutBack undoes Take for a retry of the job. If the signal was a request, that has its outcome.
 func (t Tx) PutBack(j *job.Job, name string, seq uint64, doc []byte) {
+	t.PutBackFrom(j, name, &job.Entry{Seq: seq, Value: job.Value{Inline: doc}})
+}
+
+// PutBackFrom is PutBack for the signal that an entry has received.
+func (t Tx) PutBackFrom(j *job.Job, name string, e *job.Entry) {
 	in := t.inbox(j)
-	t.buffer(in, name, seq, (&bufferedSignal{name: name, value: doc, rendered: true}).encode())
+	l := bufferedSignal{name: name, value: e.Value.Inline, rendered: true, direct: e.Direct}
+	t.buffer(in, name, e.Seq, l.encode())
 	t.saveInbox(j, in)
 }
 

@@ -214,7 +214,7 @@ func (x *explainer) task(ref record.TaskRef, tk *job.Task) {
 	case record.TaskStarted:
 		x.running(tk)
 	case record.TaskRetry:
-		if !x.messageWaits(tk) {
+		if !x.functionWaits(tk) {
 			x.retry(ref, tk)
 		}
 	case record.TaskSuccess:

@@ -29,13 +29,19 @@ func (v View) JournalReceipt(w io.Writer, id record.JobID, step, name string) (e
 	return err
 }
 
-// messageWaits explains a task in RETRY whose message waits at a limit, and reports whether it is
-// one.
-func (x *explainer) messageWaits(tk *job.Task) bool {
+// functionWaits explains a task in RETRY whose message waits at a limit, or that waits after a rewind,
+// and reports whether it is one.
+func (x *explainer) functionWaits(tk *job.Task) bool {
 	if !x.sp.Step.Function() {
 		return false
 	}
-	w := job.ReadJournal(x.v.Disk, x.j.Ref(x.step)).Messages.Wait
+	h := job.ReadJournal(x.v.Disk, x.j.Ref(x.step))
+	if len(h.Discarded) > 0 {
+		text := fmt.Sprintf("waiting for the compensation of job %s, whose call a rewind has removed", h.Discarded[0])
+		x.add(Reason{Why: WhyWaiting, Text: text, Job: h.Discarded[0]})
+		return true
+	}
+	w := h.Messages.Wait
 	if w == nil || w.DueMS != tk.Due {
 		return false
 	}

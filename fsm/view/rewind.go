@@ -67,6 +67,11 @@ func (v View) describeRewind(rewind *manage.Rewind) string {
 		if i > 0 {
 			notes = append(notes, fmt.Sprintf("the calling job %s is rewound to entry %d", cut.Job.ID, cut.Keep+1))
 		}
+		g := v.StoredGraph(cut.Job.Graph)
+		if rewind.Root != nil && g.Rerun(cut.Job.History(v.Disk, g))[cut.Step] == dag.RerunRepeat {
+			notes = append(notes, "the job was compensated, so every step that runs again has a new idempotency key, "+
+				"and messages after the first compensated step are sent again")
+		}
 		for n := job.ReadJournal(v.Disk, ref).Count; n > cut.Keep; n-- {
 			switch job.ReadEntry(v.Disk, ref, n).Kind {
 			case job.EntryCall:
@@ -105,6 +110,6 @@ func (x *explainer) rewindAdvice(hold *job.Hold) string {
 	if nothingToCut || strings.Contains(hold.Reason, "fanfold job retry") || x.v.State.Version < meta.VersionRewind {
 		return ""
 	}
-	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`",
-		x.j.ID, x.sp.Step.Name, hold.Entry)
+	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`, "+
+		"first with --dry-run", x.j.ID, x.sp.Step.Name, hold.Entry)
 }

@@ -77,6 +77,9 @@ type Journal struct {
 	Begun *StepID
 	// SignalWindow is how many buffered signals the latest suspension has asked for with the next grant.
 	SignalWindow uint32
+	// Discarded has the child jobs of calls that a rewind has removed. The function waits for their
+	// compensation, which would otherwise undo what their replacements do.
+	Discarded []record.JobID
 }
 
 // StepID identifies a step of a function within a run.
@@ -140,6 +143,7 @@ const (
 	sectionMessages     = 3
 	sectionHeldInStep   = 8
 	sectionSignalWindow = 9
+	sectionDiscarded    = 10
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -229,6 +233,13 @@ func (h *Journal) Encode() []byte {
 		e.Byte(sectionSignalWindow)
 		e.Uint(uint64(h.SignalWindow))
 	}
+	if len(h.Discarded) > 0 {
+		e.Byte(sectionDiscarded)
+		e.Uint(uint64(len(h.Discarded)))
+		for _, id := range h.Discarded {
+			e.Raw(id[:])
+		}
+	}
 	return e
 }
 
@@ -265,6 +276,12 @@ func DecodeJournal(b []byte) *Journal {
 			if d.Bad = h.Hold == nil; !d.Bad {
 				h.Hold.InStep = true
 				h.Hold.MeantFor = d.Uint()
+			}
+		case sectionDiscarded:
+			for n := d.Uint(); n > 0 && !d.Bad; n-- {
+				var id record.JobID
+				copy(id[:], d.Raw(len(id)))
+				h.Discarded = append(h.Discarded, id)
 			}
 		case sectionSignalWindow:
 			h.SignalWindow = d.U32()

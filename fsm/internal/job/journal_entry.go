@@ -66,6 +66,7 @@ type Entry struct {
 	Copied  bool           // a fork has taken it over, and does not compensate it
 
 	Queued *QueuedCall // EntryCall, while it waits for a quota
+	Direct bool        // the signal that it has received was for this job alone; from meta.VersionDirectSignals
 }
 
 // QueuedCall is what the child job of a call is created from.
@@ -163,9 +164,12 @@ func (x *Entry) Encode() []byte {
 		e.Raw(x.Request[:])
 		e.Raw(x.Child[:])
 	}
-	if x.TookMS != 0 || x.Copied || x.Queued != nil {
+	if x.TookMS != 0 || x.Copied || x.Queued != nil || x.Direct {
 		e.Int(x.TookMS)
 		e.Bool(x.Copied)
+	}
+	if x.Direct {
+		e.Bool(true)
 	}
 	if c := x.Queued; c != nil {
 		e.Bytes(c.Graph)
@@ -204,6 +208,9 @@ func DecodeEntry(b []byte) *Entry {
 	if len(d.B) > 0 && !d.Bad {
 		x.TookMS, x.Copied = d.Int(), d.Bool()
 		x.Undoable = x.Undoable && !x.Copied
+	}
+	if len(d.B) > 0 && !d.Bad && x.Kind != EntryCall {
+		x.Direct = d.Bool()
 	}
 	if len(d.B) > 0 && !d.Bad {
 		x.Queued = &QueuedCall{Graph: d.Bytes(), Input: decodeValue(d), Options: d.Bytes(), Scope: d.Strs()}

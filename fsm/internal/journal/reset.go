@@ -77,7 +77,7 @@ func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (cons
 		e := f.entry(n)
 		consumed = consumed || e.Signal() != ""
 		if name := e.Signal(); name != "" && putBack {
-			signals.In(f.t).PutBack(f.j, name, e.Seq, e.Value.Inline)
+			signals.In(f.t).PutBackFrom(f.j, name, e)
 		}
 		if e.Kind == job.EntryCall {
 			f.t.Del(record.KeyChild(f.link(n)))

@@ -74,6 +74,9 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 		f.t.Spend(txn.KeyCost)
 		if child := workflow.Child(f.t.Core(), f.link(n)); child != nil {
 			removed = append(removed, child)
+			if !child.State.Ended() || child.NeedsCompensation(f.t) {
+				h.Discarded = append(h.Discarded, child.ID)
+			}
 		}
 	}
 	var reopened []uint64

@@ -50,6 +50,6 @@ func (f function) finishWithSignal(e *job.Entry, name string) {
 		e.Winner = uint64(slices.Index(e.Cases, won))
 		e.Cases = []job.Case{won}
 	}
-	e.Seq, e.Value.Inline = signals.In(f.t).Take(f.j, name)
+	e.Value.Inline = signals.In(f.t).TakeFor(f.j, name, e)
 	e.FinishedMS = f.t.Now
 }

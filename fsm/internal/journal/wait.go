@@ -135,8 +135,7 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 
 // receive finishes an entry with the oldest signal of a name. Precondition: there is one.
 func (f function) receive(h *job.Journal, n uint64, e *job.Entry, name string) {
-	var doc []byte
-	e.Seq, doc = signals.In(f.t).Take(f.j, name)
+	doc := signals.In(f.t).TakeFor(f.j, name, e)
 	f.finish(h, n, e, job.Value{Inline: doc}, nil)
 }
 

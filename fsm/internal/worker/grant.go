@@ -92,6 +92,8 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		}
 		switch {
 		case tk.AwaitsTrial():
+		case journal != nil && len(journal.Discarded) > 0:
+			waitMS = waitForDiscarded(t, ref, journal)
 		case journal != nil && (journal.Hold != nil || journal.Unexpected):
 			g = t.M.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
 			waitMS = waitForNewWorker(t, ref, journal, g.Session)

@@ -8,8 +8,26 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// newWorkerPollMS is how often a function that is meant for a busy new worker tries again.
-const newWorkerPollMS = 1000
+// functionPollMS is how often a function that may not be granted yet tries again.
+const functionPollMS = 1000
+
+// waitForDiscarded returns how long a rewound function must wait for the compensation of its removed calls,
+// or 0.
+func waitForDiscarded(t *txn.Tx, ref record.TaskRef, h *job.Journal) (waitMS int64) {
+	before := len(h.Discarded)
+	for ; len(h.Discarded) > 0; h.Discarded = h.Discarded[1:] {
+		t.Spend(2 * txn.KeyCost)
+		id := h.Discarded[0]
+		if child := t.Job(id); child != nil && (!child.State.Ended() || job.AwaitsCompensation(t, id)) {
+			waitMS = functionPollMS
+			break
+		}
+	}
+	if len(h.Discarded) < before {
+		t.Set(job.KeyJournal(ref), h.Encode())
+	}
+	return waitMS
+}
 
 // waitForNewWorker returns how long a function must wait instead of going to a session, or 0. If a step
 // has caused its hold, the workers that were there at the time would only repeat that step's effect.
@@ -19,7 +37,7 @@ func waitForNewWorker(t *txn.Tx, ref record.TaskRef, h *job.Journal, s *dispatch
 		return 0
 	}
 	if meant := t.M.Session(x.MeantFor); meant != nil && !meant.Draining {
-		return newWorkerPollMS
+		return functionPollMS
 	}
 	x.MeantFor = 0 // so that retry-now offers it to any worker
 	t.Set(job.KeyJournal(ref), h.Encode())
