@@ -34,6 +34,7 @@ func init() {
 	link.StepOptions = stepOptions
 	link.Address = addressOf
 	link.Send = sendFromStep
+	link.JobOptions = jobOptionsOf
 	link.ReadReceipt = readReceipt
 	link.Refusal = func(code, message string) error { return apiError(&apiv1.ErrorInfo{Code: code, Message: message}) }
 	link.ReadValue = func(ctx context.Context, client any, q *apiv1.ReadValueRequest) ([]byte, error) {

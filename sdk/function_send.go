@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -61,6 +62,18 @@ func sendFromStep(
 		}
 	}
 	return id, err
+}
+
+func jobOptionsOf(to any) []byte {
+	var s submitSettings
+	for _, o := range to.(*starter).opts {
+		o.submitOption(&s)
+	}
+	if s.relativeStart { // it differs with every attempt
+		s.job.NotBeforeMs = 0
+	}
+	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(&s.job) // the submission reports an error
+	return encoded
 }
 
 // identifyJob returns the option by which another attempt finds the job that a message has started.

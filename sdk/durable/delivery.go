@@ -22,6 +22,8 @@ type receipt struct {
 	To    []byte          `json:"to"`           // a hash of the address
 	Value json.RawMessage `json:"value"`
 	Start json.RawMessage `json:"start,omitempty"` // the input in sdk.OrStart
+	// Options is a hash of the options of a detached job. Release 0.5 recorded none.
+	Options []byte `json:"options,omitempty"`
 	// Resent counts the earlier messages of this step, each of which has used up a key.
 	Resent int `json:"resent,omitempty"`
 }
@@ -56,6 +58,7 @@ func (d delivery) run(ctx context.Context) (receipt, error) {
 	if err != nil {
 		return r, err
 	}
+	r.Options = d.options() // not in the checksum: they may follow the clock from one attempt to the next
 	switch {
 	case earlier == nil:
 	case !rejected && d.repeats(earlier):
@@ -89,7 +92,15 @@ func (d delivery) differs(doc []byte) bool {
 
 func (d delivery) repeats(earlier *receipt) bool {
 	sameStart := d.start == nil || d.start.Equals(earlier.Start)
-	return bytes.Equal(earlier.To, d.address) && d.input.Equals(earlier.Value) && sameStart
+	sameOptions := earlier.Options == nil || bytes.Equal(earlier.Options, d.options())
+	return bytes.Equal(earlier.To, d.address) && d.input.Equals(earlier.Value) && sameStart && sameOptions
+}
+
+func (d delivery) options() []byte {
+	if d.signal != "" {
+		return nil
+	}
+	return digest(string(link.JobOptions(d.to)))
 }
 
 // key returns the idempotency key of the running step's message.

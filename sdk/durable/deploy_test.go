@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -233,5 +234,58 @@ func TestDeploy_AnEntityGetsASecondKindOfRequest(t *testing.T) {
 			w.wantFindings(newer, "[]")
 		}
 		w.wantFindings(older, "signal bonus has won")
+	})
+}
+
+// pricing starts a call, and reads its result only after a signal.
+func pricing[T any](result T) (f *sdk.Task[int, int], price sdk.Registrable) {
+	task := sdk.NewTask("price", func(context.Context, int) (T, error) { return result, nil })
+	return strict(func(ctx context.Context) {
+		call := durable.Start(ctx, task, 0)
+		awaitProceed(ctx)
+		_, _ = call.Get(ctx)
+	}), task
+}
+
+func TestCheck_ReportsARenamedFieldOfAnUnreadResult(t *testing.T) {
+	inWorld(t, func(w *world) {
+		older, price := pricing(struct{ Cents int }{500})
+		w.serve(price)
+		w.startUnder(older)
+		newer, _ := pricing(struct{ Amount int }{})
+		w.wantFindings(newer, `result of price has a value for "Cents"`)
+	})
+}
+
+func TestChanged_WarnsWhereItMustGuess(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hazardRuns++
+		loops := func(changed func(context.Context, string) bool) *sdk.Task[int, int] {
+			return durable.Define(fmt.Sprint("loops", hazardRuns), func(ctx context.Context, _ int) (int, error) {
+				changed(ctx, "before")
+				for range 3 {
+					changed(ctx, "before")
+					changed(ctx, "within")
+					changed(ctx, "after")
+					awaitProceed(ctx)
+					changed(ctx, "within")
+				}
+				changed(ctx, "after")
+				return 9, nil
+			})
+		}
+		job := w.startUnder(loops(func(context.Context, string) bool { return false }))
+		w.StartWorker(sdk.WorkerConfig{Logger: slog.New(slog.NewTextHandler(lockedLog{w}, nil))}, loops(durable.Changed))
+		for range 3 {
+			w.send(job.ID(), 0)
+		}
+		wantResult(w, job, 9)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		for text, want := range map[string]bool{`before\") stays false`: true, `after\") was false`: true, "within": false} {
+			if strings.Contains(strings.Join(w.effects, ""), text) != want {
+				w.Errorf("a warning has %s: want %t", text, want)
+			}
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"reflect"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -53,7 +54,9 @@ func Call[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...
 // waits, and is canceled if the function ends first. While 1,000 calls are running, Start waits for
 // any of them to end. A function must wait for each call or cancel it; see [StartDetached].
 func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) *Future[Out] {
-	return newFuture[Out](start(ctx, u, u.Name(), in, opts), "")
+	call := start(ctx, u, u.Name(), in, opts)
+	executionOf(ctx, "Start").CheckResult(call, reflect.TypeFor[Out]())
+	return newFuture[Out](call, "")
 }
 
 func start(ctx context.Context, unit any, name string, in any, opts []sdk.SubmitOption) *replay.Entry {

@@ -135,3 +135,77 @@ func TestRewind_CalledFunctionResumesItsFamily(t *testing.T) {
 		}
 	})
 }
+
+func TestRewind_WaitsForTheCompensationOfARemovedCall(t *testing.T) {
+	inWorld(t, func(w *world) {
+		release := sdk.NewTask("release", func(ctx context.Context, _ int) (int, error) {
+			time.Sleep(5 * time.Second)
+			w.note(ctx, "release")
+			return 0, nil
+		})
+		book := durable.Define("book", func(ctx context.Context, _ int) (int, error) {
+			durable.Compensate(ctx, "reserve", release, 0)
+			w.step(ctx, "reserve")
+			return 0, nil
+		})
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			_, _ = durable.Call(ctx, book, 0)
+			if w.distinctKeys() == 1 {
+				panic("oops")
+			}
+			return 1, nil
+		})
+		w.serve(f, book, release)
+		job := submit(w, f, 0)
+		time.Sleep(200 * time.Millisecond)
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+		wantResult(w, job, 1)
+		w.wantEffects("reserve release reserve")
+	})
+}
+
+func TestRewind_ReturnsEachSignalForItsOwnRecipient(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var fixed atomic.Bool
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			n, _ := durable.Receive(ctx, proceed, 0)
+			if !fixed.Load() {
+				awaitProceed(ctx)
+				awaitProceed(ctx)
+				panic("oops")
+			}
+			w.step(ctx, fmt.Sprint(n))
+			return 0, nil
+		})
+		job := submit(w, f, 0, keyA, sdk.WithSignal(proceed, 1))
+		w.send(job.ID(), 2)
+		submit(w, f, 0, keyA, sdk.WithSignal(proceed, 3))
+		w.serve(f)
+		time.Sleep(200 * time.Millisecond)
+		fixed.Store(true)
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+		time.Sleep(10 * time.Second)
+		w.wantEffects("1 3")
+	})
+}
+
+func TestRewind_HoldsADetachedJobWithAnotherDelay(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var hours atomic.Int64
+		hours.Store(1000)
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			_, _ = durable.StartDetached(ctx, double, 1, sdk.RunIn(time.Duration(hours.Load())*time.Hour))
+			return 0, errDeclined
+		})
+		w.serve(f)
+		job := submit(w, f, 0)
+		for _, next := range []int64{1000, 1} {
+			wantFailure(w, job)
+			hours.Store(next)
+			time.Sleep(time.Second)
+			w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+		}
+		time.Sleep(time.Second)
+		w.wantHeld(job.ID(), "--resend")
+	})
+}

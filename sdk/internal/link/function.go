@@ -37,6 +37,8 @@ var (
 	Send func(ctx context.Context, to any, q *apiv1.SendSignalRequest, timeout time.Duration) (id string, err error)
 	// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
 	ReadReceipt func(ctx context.Context) ([]byte, error)
+	// JobOptions encodes the options of the job that an sdk.Callee from sdk.OrStart would start.
+	JobOptions func(to any) []byte
 	// Refusal returns the *sdk.APIError for a code.
 	Refusal func(code, message string) error
 	// ReadValue downloads a value with an *sdk.Client, and Unseal reverses that client's codec.

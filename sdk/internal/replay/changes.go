@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"fmt"
 	"runtime"
 	"slices"
 
@@ -15,6 +16,8 @@ import (
 type change struct {
 	applies bool
 	denied  []callStack // the distinct places that have answered false
+	refused callStack   // the latest of those that did so beyond the journal's end
+	warned  bool
 }
 
 // maxPlaces limits change.denied, which recursion would fill.
@@ -38,10 +41,20 @@ func (x *Execution) Changed(name string) bool {
 	c := x.change(name)
 	id, found := x.findMarker(c, name)
 	if found {
+		if x.strict && len(c.denied) > 0 && !c.warned && !slices.ContainsFunc(c.denied, currentStack().equal) {
+			x.warnOfChange(c, name, "was false in the first iterations of a loop, and is now true in a place that those "+
+				"did not reach. If both must agree, call it once, before the loop")
+		}
 		return true
 	}
 	here := currentStack()
 	if x.behind() || x.strict && !c.mayBeginAt(here) {
+		if !x.behind() && c.refused.equal(here) {
+			x.warnOfChange(c, name, "stays false in a loop, because it was false in an earlier place. If the loop is "+
+				"independent of that place, give it a name of its own")
+		} else if !x.behind() {
+			c.refused = here
+		}
 		if len(c.denied) < maxPlaces && !slices.ContainsFunc(c.denied, here.equal) {
 			c.denied = append(c.denied, here)
 		}
@@ -51,6 +64,14 @@ func (x *Execution) Changed(name string) bool {
 	x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
 	c.applies = true
 	return true
+}
+
+// warnOfChange reports a use of Changed whose right answer depends on what its author has meant.
+func (x *Execution) warnOfChange(c *change, name, text string) {
+	if !c.warned {
+		c.warned = true
+		x.Warn(fmt.Sprintf("Changed(%q) %s", name, text))
+	}
 }
 
 // Adopted accepts the marker of a change. For a new run it records one too, or the release before, which
@@ -106,9 +127,10 @@ type callStack []uintptr
 // maxStackDepth is how many of the innermost frames a callStack has.
 const maxStackDepth = 128
 
+// currentStack returns the place from which its caller was called.
 func currentStack() callStack {
 	var frames [maxStackDepth]uintptr
-	return slices.Clone(frames[:runtime.Callers(2, frames[:])])
+	return slices.Clone(frames[:runtime.Callers(3, frames[:])])
 }
 
 func (s callStack) equal(other callStack) bool { return slices.Equal(s, other) }

@@ -22,6 +22,13 @@ func (x *Execution) CheckFields(what string, doc []byte, t reflect.Type) {
 	}
 }
 
+// CheckResult is CheckFields for a call that may have finished long before the function reads its result.
+func (x *Execution) CheckResult(call *Entry, t reflect.Type) {
+	if x.dry != nil && call.value != nil {
+		x.CheckFields("result of "+call.name, call.value, t)
+	}
+}
+
 // renamedField describes the first object in a decoded document that has a value for which its type has
 // no field, and lacks a field of that type. Either alone is a removal or an addition, and harmless.
 func renamedField(v any, t reflect.Type) (loss string) {

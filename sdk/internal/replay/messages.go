@@ -41,7 +41,8 @@ func (x *Execution) MessageChanged() {
 
 func (x *Execution) holdMessage(step identity) {
 	x.Fail(fmt.Errorf("step %s: %w, which stays in effect: "+
-		"to send this one too, run `fanfold job retry %s --from %s:%d --resend`",
+		"to send this one too, and each later one that differs from the message at its position, "+
+		"run `fanfold job retry %s --from %s:%d --resend`",
 		step, ErrMessageChanged, x.key.job, x.host().Assignment().GetStep(), len(x.entries)+1))
 }
 

@@ -65,7 +65,8 @@ A durable function keeps its journal. With --from, it forgets the given entry an
 and runs them again. Steps keep their idempotency keys; later calls become new jobs. This rewind also
 works for a job that is held or whose step waits for a retry, and for a called function, whose
 callers are then retried too. A message that was sent is not sent again. If it has changed, the job
-is held, unless you pass --resend.`
+is held, unless you pass --resend. In a job that was compensated, all steps that run again have new
+keys, and the messages after the first compensated step are sent again.`
 	cmd.Flags().BoolVar(&resend, "resend", false, "with --from, also send messages that differ from those already sent")
 	cmd.Flags().StringVar(&from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
