@@ -37,6 +37,7 @@ const layers = `
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
+	sdk, cluster                        <  cluster/internal/operator
 	fsm, dag/fuzz                       <  fsm/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk, sdk/embedded                   <  docs/examples
