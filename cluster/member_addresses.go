@@ -24,10 +24,30 @@ func (n *Node) overrideAddresses(i *instance, reports []peerReport) {
 			moved[found.ID] = raftadapter.Moved{Configured: configured.Address, Actual: found.Address}
 		}
 	}
+	for _, r := range reports {
+		// A member that also responds where it is configured has not moved: the other process is a copy.
+		if id := raft.ServerID(r.NodeId); moved[id].Configured == raft.ServerAddress(r.Advertised) {
+			delete(moved, id)
+		}
+	}
 	if i.addresses.Set(moved) {
 		for id, m := range moved {
 			n.logger.Info("member is at a different address than configured", "member", id, "listed", m.Configured, "at", m.Actual)
 		}
+	}
+}
+
+// noteCaller remembers the address that a member names as a candidate, so that the next survey asks there.
+// If the leader fails before it has recorded a member's move, that is the only trace of the new address,
+// and the member itself lacks the entries to be elected.
+func (i *instance) noteCaller(rpc raft.RPC) {
+	call, ok := rpc.Command.(*raft.RequestPreVoteRequest)
+	if !ok || !i.node.isListed(string(call.ID)) {
+		return
+	}
+	_, address := transport.SplitAddress(raft.ServerAddress(call.Addr))
+	if checkAddress(address) == nil {
+		i.callers.Store(string(call.ID), address)
 	}
 }
 
@@ -90,6 +110,9 @@ func (n *Node) knownAPIAddresses(i *instance) []string {
 	for _, s := range servers {
 		if _, address := transport.SplitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
 			all = append(all, address)
+		}
+		if address, called := i.callers.Load(string(s.ID)); called {
+			all = append(all, address.(string))
 		}
 	}
 	for _, p := range n.cfg.Peers {

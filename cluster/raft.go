@@ -33,6 +33,7 @@ type instance struct {
 	catchUps  *replica.CatchUps
 	rounds    *raftadapter.Rounds
 	addresses raftadapter.AddressOverrides
+	callers   sync.Map // by member ID: the API address that it last named; see noteCaller
 	transport raft.Transport
 	gate      transport.HeartbeatGate
 	followers *raftadapter.Reachability
@@ -69,7 +70,10 @@ func (n *Node) startInstance() (*instance, error) {
 		return nil, err
 	}
 	i.gate.Follows = i.follows
-	i.gate.Inspect = i.admitCandidate
+	i.gate.Inspect = func(rpc raft.RPC) {
+		i.noteCaller(rpc) // before admitCandidate changes the ID
+		i.admitCandidate(rpc)
+	}
 	network = i.gate.Guard(network)
 	if i.transport, err = i.wrapTransport(network); err == nil {
 		err = i.start()
