@@ -3,6 +3,7 @@
 package operator
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -60,10 +61,9 @@ func (m *processMachine) Start(c Command) (err error) {
 	return err
 }
 
+// Stop closes the node's input, because a signal would kill a process that has only just started.
 func (m *processMachine) Stop() {
-	if m.node.Running() {
-		_ = syscall.Kill(m.node.PID(), syscall.SIGTERM) // Exited reports the outcome
-	}
+	go m.node.Stop(context.Background()) // Exited reports the outcome
 }
 
 func (m *processMachine) Exited() *Exit {
