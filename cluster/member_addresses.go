@@ -25,7 +25,8 @@ func (n *Node) overrideAddresses(i *instance, reports []peerReport) {
 		}
 	}
 	for _, r := range reports {
-		// A member that also responds where it is configured has not moved: the other process is a copy.
+		// A member that also responds where it is configured has not moved: the other process is a
+		// copy.
 		if id := raft.ServerID(r.NodeId); moved[id].Configured == raft.ServerAddress(r.Advertised) {
 			delete(moved, id)
 		}
@@ -37,9 +38,9 @@ func (n *Node) overrideAddresses(i *instance, reports []peerReport) {
 	}
 }
 
-// noteCaller remembers the address that a member names as a candidate, so that the next survey asks there.
-// If the leader fails before it has recorded a member's move, that is the only trace of the new address,
-// and the member itself lacks the entries to be elected.
+// noteCaller remembers the address that a member names as a candidate, so that the next survey asks
+// there. If the leader fails before it has recorded a member's move, that is the only trace of the
+// new address, and the member itself lacks the entries to be elected.
 func (i *instance) noteCaller(rpc raft.RPC) {
 	call, ok := rpc.Command.(*raft.RequestPreVoteRequest)
 	if !ok || !i.node.isListed(string(call.ID)) {
