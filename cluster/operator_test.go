@@ -41,12 +41,18 @@ func runPlan(t *testing.T, plan operator.Plan) {
 		panic(t.Name() + ": virtual time stands still")
 	})
 	defer watchdog.Stop()
-	// Pebble's pools hold channels, which must not reach another bubble. Two collections empty them.
+	// Pebble's pools hold channels, which must not reach another bubble. Two collections empty
+	// them.
 	runtime.GC()
 	runtime.GC()
 	defer runtime.GC()
 	defer runtime.GC()
-	config := virtual.Config{Seed: plan.Seed, Dir: t.TempDir(), Log: io.Discard, SetRaftListener: cluster.SetRaftListener}
+	config := virtual.Config{
+		Seed:            plan.Seed,
+		Dir:             t.TempDir(),
+		Log:             io.Discard,
+		SetRaftListener: cluster.SetRaftListener,
+	}
 	synctest.Test(t, func(t *testing.T) {
 		if os.Getenv("FANFOLD_TEST_LOG") != "" {
 			config.Log = t.Output()

@@ -44,7 +44,8 @@ func NewHTTPClient(site Site, certificates string) (*http.Client, error) {
 	return &http.Client{Transport: transport}, nil
 }
 
-// request returns the status and body of a response, or 0 and the error. Without a body it is a GET.
+// request returns the status and body of a response, or 0 and the error. Without a body it is a
+// GET.
 func (r *run) request(ctx context.Context, address, path, body, secret string) (status int, response string) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

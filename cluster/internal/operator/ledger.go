@@ -19,7 +19,8 @@ type receipt struct {
 	submitted, acknowledged time.Time
 }
 
-// gap is the time from a restore point to the restore. The jobs that were created in it may be lost.
+// gap is the time from a restore point to the restore. The jobs that were created in it may be
+// lost.
 type gap struct{ from, to time.Time }
 
 func (l *ledger) add(r receipt) {

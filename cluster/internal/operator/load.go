@@ -107,8 +107,8 @@ func (r *run) fillState() action {
 	}}
 }
 
-// advanceLog waits until a node that is stopped, or new, has to catch up: by snapshot, if the log is
-// short. With its default interval, Raft may take two minutes to compact it.
+// advanceLog waits until a node that is stopped, or new, has to catch up: by snapshot, if the log
+// is short. With its default interval, Raft may take two minutes to compact it.
 func (r *run) advanceLog() action {
 	const entries = 8
 	var target uint64

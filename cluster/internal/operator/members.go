@@ -82,7 +82,8 @@ func (r *run) awaitVoter(n *node) action {
 		r.locked(func() { n.membership = voter })
 		return nil
 	}
-	return action{name: "wait until " + n.id + " is a ready voter", needs: n, span: transferTime + time.Second, try: try}
+	name := "wait until " + n.id + " is a ready voter"
+	return action{name: name, needs: n, span: transferTime + time.Second, try: try}
 }
 
 // awaitRestart is awaitVoter for a node that needs no transfer.

@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// membership is what the operator can know of a node's vote from its own actions. Asking the cluster
-// would let a wrong answer excuse an outage.
+// membership is what the operator can know of a node's vote from its own actions. Asking the
+// cluster would let a wrong answer excuse an outage.
 type membership int
 
 const (

@@ -25,8 +25,8 @@ var (
 
 const insideEnv = "FANFOLD_OPERATOR_INSIDE"
 
-// TestMain runs the tests again in their own namespaces, so that their network reaches nothing else,
-// and their disks vanish with them.
+// TestMain runs the tests again in their own namespaces, so that their network reaches nothing
+// else, and their disks vanish with them.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if *fanfold == "" || os.Getenv(insideEnv) != "" {

@@ -23,8 +23,8 @@ var restoreFaults = flag.Bool("faults", false,
 
 const repository = "../../.."
 
-// TestFaults shows that the nightly seeds find faults that the node once had. Without -faults, it only
-// checks that they can still be restored.
+// TestFaults shows that the nightly seeds find faults that the node once had. Without -faults, it
+// only checks that they can still be restored.
 func TestFaults(t *testing.T) {
 	for name, violation := range map[string]string{
 		"silent_transfer": fmt.Sprintf(`%v|%v: "wait until n\d+ is a ready voter"`, ErrUnavailable, ErrStuck),
@@ -51,8 +51,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// writeOverlay applies a patch to a copy in dir, and returns the file for `go test -overlay`. The patch
-// is a txtar archive: a text that occurs once in the named source file, and its replacement.
+// writeOverlay applies a patch to a copy in dir, and returns the file for `go test -overlay`. The
+// patch is a txtar archive: a text that occurs once in the named source file, and its replacement.
 func writeOverlay(dir, patch string) (string, error) {
 	archive, err := txtar.ParseFile(patch)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 const (
 	// maxOutage is how long a healthy majority may acknowledge no job.
 	maxOutage = 30 * time.Second
-	// maxActionTime is how long an action may take once it has the machines that it needs. It allows
-	// for an outage and a new transfer.
+	// maxActionTime is how long an action may take once it has the machines that it needs. It
+	// allows for an outage and a new transfer.
 	maxActionTime = 2 * maxOutage
 	// attemptTimeout is when the operator interrupts a command and runs it again.
 	attemptTimeout = 20 * time.Second
@@ -142,7 +142,8 @@ func locate(actions []action, moment float64) (at int, delay time.Duration) {
 	return len(actions) - 1, maxActionTime // when it has finished
 }
 
-// perform repeats each action until it succeeds. The supervisor ends the run if that takes too long.
+// perform repeats each action until it succeeds. The supervisor ends the run if that takes too
+// long.
 func (r *run) perform(actions ...action) {
 	for _, a := range actions {
 		if r.ctx.Err() != nil {

@@ -13,8 +13,8 @@ type Site interface {
 	NewMachine(id string) (Machine, error)
 	// Dial connects a client to a node. Clients never fail.
 	Dial(ctx context.Context, network, address string) (net.Conn, error)
-	// Bandwidth is the speed of replication in bytes per second. The workload sizes the state by it,
-	// so that a transfer lasts long enough to be interrupted.
+	// Bandwidth is the speed of replication in bytes per second. The workload sizes the state by
+	// it, so that a transfer lasts long enough to be interrupted.
 	Bandwidth() int
 	// Backup takes a full backup through a node, and keeps it for Restore.
 	Backup(ctx context.Context, address, certificates, token string) error

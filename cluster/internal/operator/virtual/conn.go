@@ -12,12 +12,13 @@ import (
 
 const (
 	latency = 2 * time.Millisecond
-	// bandwidth is that of each Raft connection, in bytes per second. It is low, so that a state that
-	// costs little CPU takes seconds to send.
+	// bandwidth is that of each Raft connection, in bytes per second. It is low, so that a state
+	// that costs little CPU takes seconds to send.
 	bandwidth = 64 << 10
 	// window is how many unread bytes block the writer of a Raft connection.
 	window = 32 << 10
-	// alertBytes is enough for TLS's closing alert, which is written under mutexes and never blocks.
+	// alertBytes is enough for TLS's closing alert, which is written under mutexes and never
+	// blocks.
 	alertBytes = 32
 )
 
@@ -26,8 +27,8 @@ type conn struct {
 	owner   *endpoint
 	address string
 	peer    *conn
-	// limited applies the bandwidth and the window. API connections have neither: HTTP/2 writes under
-	// a mutex, and a goroutine that waits for one stops the clock.
+	// limited applies the bandwidth and the window. API connections have neither: HTTP/2 writes
+	// under a mutex, and a goroutine that waits for one stops the clock.
 	limited bool
 	changed *sync.Cond
 

@@ -121,8 +121,8 @@ func (s *Site) Restore(peers []cluster.Peer) error {
 		return err
 	}
 	for _, p := range peers {
-		m := s.machines[p.ID]
-		if _, err := vfs.Clone(vfs.Default, m.disk.files, filepath.Join(dir, p.ID), dataDir, vfs.CloneSync); err != nil {
+		files := s.machines[p.ID].disk.files
+		if _, err := vfs.Clone(vfs.Default, files, filepath.Join(dir, p.ID), dataDir, vfs.CloneSync); err != nil {
 			return err
 		}
 	}
