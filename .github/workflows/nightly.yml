@@ -31,7 +31,7 @@ jobs:
           - python conformance dotnet bullmq openapi peers
           - proxies dashboard shop
           - requests queues keys functions
-          - faults restored simulation
+          - faults restored simulation operator
     steps:
       - uses: actions/checkout@v5
         with:
