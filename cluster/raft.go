@@ -164,9 +164,15 @@ func (i *instance) run(ctx context.Context) error {
 	stop()
 	<-led
 	if err == nil {
+		term := i.raft.CurrentTerm()
+		tried := i.leadsOthers()
 		i.transferOnShutdown()
-		i.node.drainAPI()      // takes a second, during which this node is still a working member
-		i.transferOnShutdown() // this node may have been elected meanwhile
+		i.node.drainAPI() // takes a second, during which this node is still a working member
+		// This node may have been elected meanwhile. But a second attempt in one term would block
+		// Raft's goroutines forever if the first still waits for its target.
+		if !tried || i.raft.CurrentTerm() != term {
+			i.transferOnShutdown()
+		}
 	}
 	return errors.Join(err, i.shutdown())
 }
@@ -177,6 +183,11 @@ func (i *instance) transferOnShutdown() {
 	if !i.leadsOthers() {
 		return
 	}
+	// Raft picks the follower with the longest log, even one that is down. A barrier puts those
+	// that run ahead. If it fails, the transfer is still worth trying.
+	barrier, endBarrier := context.WithTimeout(context.Background(), 500*time.Millisecond)
+	defer endBarrier()
+	_ = i.log.wait(barrier, func() raft.Future { return i.raft.Barrier(0) })
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil && i.leads() {
