@@ -34,6 +34,10 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	term := i.raft.CurrentTerm()
 	servers, _ := i.members()
 	if _, known := member(servers, id); !known {
+		// An operator who repeats the command takes this for success, so an earlier removal must be committed.
+		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
+			return err
+		}
 		return unknownNodeError(servers, id)
 	}
 	remaining := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == id })
@@ -114,5 +118,6 @@ func (r *removals) check(id string, term uint64) error {
 	if r.term != term || !r.ids[id] {
 		return nil
 	}
-	return refusal(fsm.CodeConflict, "node %s %s: to add it again, start it with a new data directory", id, removedPhrase)
+	return refusal(fsm.CodeConflict, "node %s %s: to add it again, start it with a new data directory",
+		id, removedPhrase)
 }
