@@ -82,7 +82,8 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 	case known == nil && n.removeNonVoter(ctx, i, server) == nil:
 		return "", refusal(fsm.CodeNotFound, "%v; the node was not added", err)
 	}
-	return "", refusal(fsm.CodeNotFound, "%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, id)
+	return "", refusal(fsm.CodeNotFound,
+		"%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, id)
 }
 
 // readmit makes a node's certificates valid, and runs change under the membership lock.

@@ -29,7 +29,8 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 	if found.leader == nil && !i.leads() && (slices.ContainsFunc(found.ours, listsIt) || n.mayBeNewMember(i, id)) {
 		return nil
 	}
-	return fmt.Errorf("node %s is not a member of this cluster, according to this node and the nodes that it can reach", id)
+	return fmt.Errorf("node %s is not a member of this cluster, according to "+
+		"this node and the nodes that it can reach", id)
 }
 
 // mayBeNewMember reports whether to accept a node for which nobody can vouch. The members that this node

@@ -25,7 +25,9 @@ func (n *Node) promote(ctx context.Context, i *instance, server raft.Server) err
 		if err != nil || slices.Contains(n.cfg.NonVoters, string(server.ID)) {
 			return err
 		}
-		err = n.changeMembers(ctx, i, func() raft.Future { return i.raft.AddVoter(server.ID, server.Address, index, 0) })
+		err = n.changeMembers(ctx, i, func() raft.Future {
+			return i.raft.AddVoter(server.ID, server.Address, index, 0)
+		})
 		if err == nil {
 			n.logger.Info("node joined", "joined", server.ID)
 			return nil
@@ -94,7 +96,8 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 		}
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("node %s is a non-voter and has not caught up yet (last error: %v): %w", id, err, ctx.Err())
+			return 0, fmt.Errorf("node %s is a non-voter and has not caught up yet (last error: %v): %w",
+				id, err, ctx.Err())
 		case <-ticker.C:
 		}
 		if _, err := n.leader(); err != nil {

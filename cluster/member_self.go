@@ -159,8 +159,9 @@ func (n *Node) removedError() error {
 	if n.cfg.Certificates != "" {
 		how += ", and then run `fanfold cluster add`, because its certificate was revoked"
 	}
-	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; to rejoin, move its data "+
-		"directory %s aside (on Kubernetes, delete its volume claim) and start it %s", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir, how)}
+	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; "+
+		"to rejoin, move its data directory %s aside (on Kubernetes, delete its volume claim) and start it %s",
+		n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir, how)}
 }
 
 // checkNoDuplicate fails if another process runs with this node's identity, from a copy of its data

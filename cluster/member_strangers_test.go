@@ -66,8 +66,10 @@ func TestStrangers_AFirstNodeThatIsCalledAtOnceNeitherVotesNorServes(t *testing.
 			w.network.Cut("n1", "n2") // the end of the calls must not release it
 			w.network.Cut("n1", "n3")
 			time.Sleep(claimTTL + 2*membershipPollInterval)
-			if _, serves := stray.Leading(); serves || stray.ClusterID() != "" || !strings.Contains(stray.Unready(), cluster) {
-				t.Errorf("with peers %v, it serves: %t, in cluster %q; unready: %q", peers, serves, stray.ClusterID(), stray.Unready())
+			_, serves := stray.Leading()
+			if serves || stray.ClusterID() != "" || !strings.Contains(stray.Unready(), cluster) {
+				t.Errorf("with peers %v, it serves: %t, in cluster %q; unready: %q",
+					peers, serves, stray.ClusterID(), stray.Unready())
 			}
 			w.network.Heal()
 			w.stop("n1")

@@ -133,7 +133,8 @@ func TestChecks_ReportsWhoStartsASecondCluster(t *testing.T) {
 		{members: 1, node: &apiv1.NodeSafeguards{ClaimedBy: "ab"}, want: Fail},
 	} {
 		got := ""
-		for _, f := range Node(&apiv1.ClusterStatusResponse{Safeguards: c.node, Nodes: make([]*apiv1.Node, c.members)}) {
+		status := &apiv1.ClusterStatusResponse{Safeguards: c.node, Nodes: make([]*apiv1.Node, c.members)}
+		for _, f := range Node(status) {
 			got += f.Result
 		}
 		if got != c.want {

@@ -95,8 +95,8 @@ func (x *explainer) held(tk *job.Task) bool {
 	r := Reason{Why: WhyHeld, Worker: hold.Worker, SinceMS: x.v.State.Shown(hold.SinceMS)}
 	r.Text = fmt.Sprintf("%s; last tried on worker %s, and continues when a worker has code that fits", holdText(hold), hold.Worker)
 	if hold.InStep {
-		r.Text += ". Another try would repeat the step, so only a worker that starts from now on gets it, unless you run " +
-			"`fanfold job retry-now`"
+		r.Text += ". Another try would repeat the step, so only a worker that starts from now on gets it, " +
+			"unless you run `fanfold job retry-now`"
 	} else if tk.State == record.TaskRetry {
 		r.UntilMS = x.v.State.Shown(tk.Due)
 	}

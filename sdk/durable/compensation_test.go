@@ -67,7 +67,10 @@ func TestCompensation_SendsARequestWithoutADeadlock(t *testing.T) {
 				durable.Sleep(ctx, time.Second)
 				return 0, errDeclined
 			})
-			slow := sdk.NewTask("slow", func(context.Context, int) (int, error) { time.Sleep(time.Minute); return 0, nil })
+			slow := sdk.NewTask("slow", func(context.Context, int) (int, error) {
+				time.Sleep(time.Minute)
+				return 0, nil
+			})
 			w.StartWorker(config, f, back, entity, slow)
 			jobs, err := sdk.SubmitBatch(w.ctx, w.Client(), f, make([]int, 10))
 			w.must(err)

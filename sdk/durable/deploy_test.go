@@ -163,7 +163,10 @@ func TestHold_WithinAStepWaitsForANewWorker(t *testing.T) {
 		w.wantEffects("true true")
 
 		// The old workers have free slots, and the new one has none at first.
-		busy := sdk.NewTask("busy", func(context.Context, int) (int, error) { time.Sleep(10 * time.Second); return 0, nil })
+		busy := sdk.NewTask("busy", func(context.Context, int) (int, error) {
+			time.Sleep(10 * time.Second)
+			return 0, nil
+		})
 		submit(w, busy, 0)
 		w.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 1}}, mail(false), busy)
 		w.send(job.ID(), 9)
@@ -182,7 +185,8 @@ func quote[T any](value T) *sdk.Task[int, int] {
 func TestCheck_ReportsARenamedField(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.startUnder(quote(struct{ Cents, Tax int }{Cents: 500}))
-		w.wantFindings(quote(struct{ Amount, Tax int }{}), `lose a value at entry 1: the recorded result has a value for "Cents"`)
+		w.wantFindings(quote(struct{ Amount, Tax int }{}),
+			`lose a value at entry 1: the recorded result has a value for "Cents"`)
 		w.wantFindings(quote(struct{ Tax int }{}), "[]")
 		w.wantFindings(quote(struct{ Cents, VAT int }{}), "[]")
 		w.wantFindings(quote(struct {
@@ -204,7 +208,9 @@ func TestDeploy_AnotherTimeoutHoldsNothing(t *testing.T) {
 		w.finishUnder(waiting(48*time.Hour), w.startUnder(waiting(24*time.Hour)), 2)
 
 		racing := func(a, b time.Duration) *sdk.Task[int, int] {
-			return strict(func(ctx context.Context) { durable.First(ctx, durable.After(ctx, a), durable.After(ctx, b)) })
+			return strict(func(ctx context.Context) {
+				durable.First(ctx, durable.After(ctx, a), durable.After(ctx, b))
+			})
 		}
 		w.startUnder(racing(time.Hour, time.Minute))
 		w.wantFindings(racing(time.Minute, time.Hour), "waits for 1m0s instead of 1h0m0s")
@@ -275,14 +281,16 @@ func TestChanged_WarnsWhereItMustGuess(t *testing.T) {
 			})
 		}
 		job := w.startUnder(loops(func(context.Context, string) bool { return false }))
-		w.StartWorker(sdk.WorkerConfig{Logger: slog.New(slog.NewTextHandler(lockedLog{w}, nil))}, loops(durable.Changed))
+		w.StartWorker(sdk.WorkerConfig{Logger: slog.New(slog.NewTextHandler(lockedLog{w}, nil))},
+			loops(durable.Changed))
 		for range 3 {
 			w.send(job.ID(), 0)
 		}
 		wantResult(w, job, 9)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		for text, want := range map[string]bool{`before\") stays false`: true, `after\") was false`: true, "within": false} {
+		warnings := map[string]bool{`before\") stays false`: true, `after\") was false`: true, "within": false}
+		for text, want := range warnings {
 			if strings.Contains(strings.Join(w.effects, ""), text) != want {
 				w.Errorf("a warning has %s: want %t", text, want)
 			}

@@ -181,7 +181,8 @@ func First(ctx context.Context, futures ...Awaitable) int {
 	for i, a := range futures {
 		f := a.untyped()
 		if f.entry == nil && f.done { // it has its signal, and must not consume another
-			x.Warn("First got a future of Next that already has its signal, and so wins again: call Next in each iteration")
+			x.Warn("First got a future of Next that already has its signal, and so wins again: " +
+				"call Next in each iteration")
 			return i
 		}
 		cases[i] = replay.Case{Entry: f.entry, Signal: f.signal, Into: decoder(ctx, "signal", f.into)}

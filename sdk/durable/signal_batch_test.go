@@ -21,7 +21,9 @@ var (
 func echoing(size int, each func(ctx context.Context, n int)) *sdk.Task[int, int] {
 	return durable.Define("echoing", func(ctx context.Context, n int) (int, error) {
 		for range 50 {
-			next := []*durable.Future[sdk.Received[int]]{durable.Next(ctx, echoA.Signal), durable.Next(ctx, echoB.Signal)}
+			next := []*durable.Future[sdk.Received[int]]{
+				durable.Next(ctx, echoA.Signal), durable.Next(ctx, echoB.Signal),
+			}
 			r, _ := next[durable.First(ctx, next[0], next[1], durable.After(ctx, time.Hour))].Get(ctx)
 			n++
 			if r.Value != n {

@@ -56,7 +56,9 @@ func TestGolden_Records(t *testing.T) {
 	discarding := &job.Journal{Running: h.Running, Awaited: h.Awaited, Discarded: []record.JobID{{1}}}
 	direct := &job.Entry{Kind: job.EntrySignal, Name: "s", Direct: true}
 	records = append(records,
-		golden.Record{Name: "journal (removed calls)", Encode: discarding.Encode, Decode: records[0].Decode, Want: discarding},
+		golden.Record{
+			Name: "journal (removed calls)", Encode: discarding.Encode, Decode: records[0].Decode, Want: discarding,
+		},
 		golden.Record{
 			Name: "journal entry (direct signal)", Encode: direct.Encode, Want: true,
 			Decode: func(b []byte) any { return job.DecodeEntry(b).Direct },

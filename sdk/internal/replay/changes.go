@@ -42,8 +42,8 @@ func (x *Execution) Changed(name string) bool {
 	id, found := x.findMarker(c, name)
 	if found {
 		if x.strict && len(c.denied) > 0 && !c.warned && !slices.ContainsFunc(c.denied, currentStack().equal) {
-			x.warnOfChange(c, name, "was false in the first iterations of a loop, and is now true in a place that those "+
-				"did not reach. If both must agree, call it once, before the loop")
+			x.warnOfChange(c, name, "was false in the first iterations of a loop, and is now true in a place "+
+				"that those did not reach. If both must agree, call it once, before the loop")
 		}
 		return true
 	}

@@ -65,7 +65,9 @@ func (x *Execution) receiveOffered(id identity, r *apiv1.JournalRecord, cases []
 		x.flush()
 	} else if len(x.pending) > 0 {
 		replies := x.takeReplies() // may write a part of what is pending
-		x.batch.uncommitted.Store(&apiv1.JournalWrite{After: x.written, Records: x.pending, Replies: replies, Strict: true})
+		x.batch.uncommitted.Store(&apiv1.JournalWrite{
+			After: x.written, Records: x.pending, Replies: replies, Strict: true,
+		})
 	}
 	return e
 }

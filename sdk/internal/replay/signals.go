@@ -66,7 +66,8 @@ func (x *Execution) canStandFor(e *Entry, cases []*apiv1.JournalCase) bool {
 // awaitWait returns when a wait has finished. It adds more cases to those that were recorded.
 func (x *Execution) awaitWait(e *Entry, more []*apiv1.JournalCase) {
 	for !e.finished {
-		w := &apiv1.JournalWrite{Suspend: true, Await: []uint64{e.number}, MoreCases: more, SignalWindow: x.signalWindow()}
+		w := &apiv1.JournalWrite{Suspend: true, Await: []uint64{e.number}, MoreCases: more}
+		w.SignalWindow = x.signalWindow()
 		x.park(w, Outcome{Suspended: true}, 0)
 		x.resume(w.Await)
 	}

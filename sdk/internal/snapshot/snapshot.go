@@ -80,7 +80,7 @@ func (r reader) entries(ctx context.Context, task *apiv1.Assignment) error {
 				Begun: page.Begun, HasReceipts: page.HasReceipts, Resend: page.Resend,
 			}
 			if running := page.Current; running != nil { // a deploy will find it recorded or drained
-				x.Begun = &apiv1.JournalEntry{Name: running.Name, Occurrence: running.Occurrence, Number: running.Number}
+				x.Begun = &apiv1.JournalEntry{Name: running.Name, Occurrence: running.Occurrence}
 			}
 			task.Journal, task.Undone = x, page.Undone
 		} else if page.JournalId != x.Id || len(page.Entries) == 0 {
