@@ -78,7 +78,7 @@ func (i *instance) runTerm(ctx context.Context) {
 func (i *instance) runEngine(ctx context.Context) error {
 	n, term := i.node, i.raft.CurrentTerm()
 	// Entries of earlier terms may be committed and not yet applied here. After the barrier they are.
-	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
+	if err := i.barrier(ctx); err != nil {
 		return notLeading(ctx, err)
 	}
 	n.syncClock(ctx)

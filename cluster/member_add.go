@@ -94,7 +94,7 @@ func (n *Node) readmit(ctx context.Context, i *instance, id string, change func(
 	defer n.unlockMembership()
 	// After the barrier the configuration is committed. Without it, a change that is later rolled
 	// back could be taken as complete.
-	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
+	if err := i.barrier(ctx); err != nil {
 		return err
 	}
 	if err := n.removals.check(id, i.raft.CurrentTerm()); err != nil {

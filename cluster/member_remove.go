@@ -35,7 +35,7 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	servers, _ := i.members()
 	if _, known := member(servers, id); !known {
 		// An operator who repeats the command takes this for success, so an earlier removal must be committed.
-		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
+		if err := i.barrier(ctx); err != nil {
 			return err
 		}
 		return unknownNodeError(servers, id)

@@ -187,7 +187,7 @@ func (i *instance) transferOnShutdown() {
 	// that run ahead. If it fails, the transfer is still worth trying.
 	barrier, endBarrier := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer endBarrier()
-	_ = i.log.wait(barrier, func() raft.Future { return i.raft.Barrier(0) })
+	_ = i.barrier(barrier)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil && i.leads() {
@@ -260,3 +260,8 @@ var errDiverged = errors.New("cluster: this node has diverged")
 
 func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error) { return f.node.replica.Snapshot() }
 func (f *raftFSM) Restore(io.ReadCloser) error         { return (*instance)(f).restore() }
+
+// barrier waits until every entry in this leader's log is committed and applied.
+func (i *instance) barrier(ctx context.Context) error {
+	return i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) })
+}
