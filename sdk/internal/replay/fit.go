@@ -63,6 +63,9 @@ func (x *Execution) passOver(e *Entry, instead string) {
 	x.deviate(e, fmt.Sprintf("the journal has %s %s, but the code %s", e.kind, e.identity, instead))
 }
 
+// hasNext reports whether an earlier attempt has done anything at this point.
+func (x *Execution) hasNext() bool { return x.firstUnmet() != nil || x.begun != nil }
+
 // passOverNext is passOver for what an earlier attempt has done at this point, if anything.
 func (x *Execution) passOverNext(instead string) {
 	if e := x.firstUnmet(); e != nil {
@@ -103,10 +106,10 @@ func (x *Execution) checkWait(numbers []uint64) {
 
 // checkReturn is called when the function has returned err, or nil to succeed or continue as new.
 func (x *Execution) checkReturn(err error) {
-	if err != nil {
-		x.passOverNext("returns an error: " + x.host().Describe(err).Error.Message)
-	} else {
+	if err == nil {
 		x.passOverNext("returns")
+	} else if x.hasNext() {
+		x.passOverNext("returns an error: " + x.host().Describe(err).Error.Message)
 	}
 	for _, e := range x.entries {
 		if e.kind == kindCall && e.met && !e.attended && err == nil {

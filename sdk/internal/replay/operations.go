@@ -34,7 +34,7 @@ func (x *Execution) find(id identity, kind string) *Entry {
 		if kind == kindStep && id == (identity{x.begun.GetName(), x.begun.GetOccurrence()}) {
 			x.begun = nil
 		}
-		if x.firstUnmet() != nil || x.begun != nil {
+		if x.hasNext() {
 			x.passOverNext(fmt.Sprintf("has %s %s", kind, id))
 		}
 		switch {
