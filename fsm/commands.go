@@ -56,6 +56,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetDetachSessions, worker.DetachSessions).since(meta.VersionSilence),
 	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce).since(meta.VersionAnnounce),
 	core(deferrable, (*fsmpb.Command).GetAnnounceWorkflows, catalog.Announce).since(meta.VersionCatalog),
+	core(deferrable, (*fsmpb.Command).GetDeleteWorkflow, catalog.Delete).since(meta.VersionDeleteNames),
 
 	// Reports about tasks.
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
@@ -85,6 +86,7 @@ var commands = []command{
 	feature(inOrder, (*fsmpb.Command).GetDrainQueue, queues.In, queues.Tx.DrainQueue),
 	feature(inOrder, (*fsmpb.Command).GetUndrainQueue, queues.In, queues.Tx.UndrainQueue),
 	feature(deferrable, (*fsmpb.Command).GetPurgeQueue, queues.In, queues.Tx.PurgeQueue),
+	feature(inOrder, (*fsmpb.Command).GetDeleteQueue, queues.In, queues.Tx.DeleteQueue).since(meta.VersionDeleteNames),
 
 	// Schedules.
 	feature(inOrder, (*fsmpb.Command).GetSetSchedule, schedules.In, schedules.Tx.SetSchedule),

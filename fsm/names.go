@@ -242,6 +242,8 @@ const (
 	VersionAtMostOnce = meta.VersionAtMostOnce
 	VersionAccounts   = meta.VersionAccounts
 	VersionCatalog    = meta.VersionCatalog
+	// VersionPauses is the version from which a limit may have the kind PAUSE.
+	VersionPauses = meta.VersionPauses
 	// VersionHolds is the version from which durable functions may be strict.
 	VersionHolds = meta.VersionHolds
 	// VersionMessages is the version from which the fields for the messages of functions may be

@@ -104,6 +104,8 @@ var calls = map[string]struct {
 	"DrainQueue":         {"operate", authz.CodeForbidden, audited},
 	"UndrainQueue":       {"operate", authz.CodeForbidden, audited},
 	"PurgeQueue":         {"operate", authz.CodeForbidden, audited},
+	"DeleteQueue":        {"operate", authz.CodeForbidden, audited},
+	"DeleteWorkflow":     {"operate", authz.CodeForbidden, audited},
 	"ListLimits":         {"read submit operate", authz.CodeForbidden, 0},
 	"SetLimit":           {"operate", authz.CodeForbidden, audited},
 	"DeleteLimit":        {"operate", authz.CodeForbidden, audited},

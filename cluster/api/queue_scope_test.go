@@ -116,6 +116,7 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			&apiv1.SetQueueRequest{Name: name}, &apiv1.PauseQueueRequest{Name: name},
 			&apiv1.ResumeQueueRequest{Name: name}, &apiv1.DrainQueueRequest{Name: name},
 			&apiv1.UndrainQueueRequest{Name: name}, &apiv1.PurgeQueueRequest{Name: name},
+			&apiv1.DeleteQueueRequest{Name: name},
 		)
 		for _, q := range requests {
 			covered = append(covered, methodOf(q))
@@ -127,6 +128,7 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 	for _, q := range []proto.Message{
 		&apiv1.SetLimitRequest{Limit: &apiv1.Limit{Scope: "TASK", Name: "a", Kind: "CONCURRENCY", N: 1}},
 		&apiv1.RollJobsRequest{To: "v2"}, &apiv1.SendSignalRequest{Subject: "order-7", Name: "go"},
+		&apiv1.DeleteWorkflowRequest{Name: "order"},
 	} {
 		covered = append(covered, methodOf(q))
 		if code := callCode(t, team, methodOf(q), q); code != authz.CodeForbidden {

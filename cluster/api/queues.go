@@ -87,6 +87,24 @@ func (s *server) PurgeQueue(
 		})
 }
 
+var _ = declare("DeleteQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) DeleteQueue(
+	ctx context.Context, req *connect.Request[apiv1.DeleteQueueRequest],
+) (*connect.Response[apiv1.DeleteQueueResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteQueue,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteQueueRequest) (*apiv1.DeleteQueueResponse, error) {
+			namespace, queue, err := convert.ParseQueueName(q.GetName())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.DeleteQueue{Namespace: namespace, Queue: queue}
+			_, index, err := s.proposeJobCommand(ctx, eng, "deleting a queue",
+				&fsmpb.Command{Kind: &fsmpb.Command_DeleteQueue{DeleteQueue: c}})
+			return &apiv1.DeleteQueueResponse{Index: index}, err
+		})
+}
+
 var _ = declare("SetQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) SetQueue(
@@ -212,7 +230,7 @@ func (s *server) SetLimit(
 ) (*connect.Response[apiv1.SetLimitResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
-			l, err := convert.ParseLimit(q.GetLimit())
+			l, err := s.parseLimit(q.GetLimit())
 			if err != nil {
 				return nil, err
 			}
@@ -228,13 +246,22 @@ func (s *server) DeleteLimit(
 ) (*connect.Response[apiv1.DeleteLimitResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
-			l, err := convert.ParseLimit(q.GetLimit())
+			l, err := s.parseLimit(q.GetLimit())
 			if err != nil {
 				return nil, err
 			}
 			index, err := eng.DeleteLimit(ctx, l)
 			return &apiv1.DeleteLimitResponse{Index: index}, err
 		})
+}
+
+// parseLimit converts a limit, if the cluster's version supports its kind.
+func (s *server) parseLimit(limit *apiv1.Limit) (*fsmpb.Limit, error) {
+	l, err := convert.ParseLimit(limit)
+	if l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE {
+		err = s.requireVersion(fsm.VersionPauses, "setting or lifting a pause"+needsUpgrade)
+	}
+	return l, err
 }
 
 // limitQueues counts a limit on a task as affecting every queue, because it applies in all of them.
@@ -256,17 +283,14 @@ func (s *server) ListLimits(
 				return nil, err
 			}
 			status := s.host.Status()
-			all, err := v.LimitsAt(namespace, cmp.Or(status.WallMS, status.ClockMS))
+			now := cmp.Or(status.WallMS, status.ClockMS)
+			limits, err := v.LimitsAt(namespace, now)
 			if err != nil {
 				return nil, err
 			}
-			res := &apiv1.ListLimitsResponse{Index: v.Index()}
-			for i := range all {
-				res.Limits = append(res.Limits, &apiv1.LimitStatus{
-					Limit: convert.Limit(all[i].Limit), Held: all[i].Held, Partitions: all[i].Partitions, Full: all[i].Full,
-					FreeMs: all[i].FreeMS,
-				})
-			}
-			return res, nil
+			pauses, err := v.PausesAt(namespace, now)
+			return &apiv1.ListLimitsResponse{
+				Limits: convert.LimitStatuses(limits), Pauses: convert.LimitStatuses(pauses), Index: v.Index(),
+			}, err
 		})
 }

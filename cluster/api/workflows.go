@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -61,6 +62,25 @@ func (s *server) GetWorkflow(
 			}
 			return &apiv1.GetWorkflowResponse{Workflow: w}, err
 		})
+}
+
+var _ = declare("DeleteWorkflow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
+
+func (s *server) DeleteWorkflow(
+	ctx context.Context, req *connect.Request[apiv1.DeleteWorkflowRequest],
+) (*connect.Response[apiv1.DeleteWorkflowResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteWorkflow, func(
+		ctx context.Context, eng *engine.Engine, q *apiv1.DeleteWorkflowRequest,
+	) (*apiv1.DeleteWorkflowResponse, error) {
+		ns, err := convert.ParseNamespace(q.GetNamespace())
+		if err := cmp.Or(err, convert.CheckName("workflow", q.GetName())); err != nil {
+			return nil, err
+		}
+		c := &fsmpb.DeleteWorkflow{Namespace: ns, Name: q.GetName()}
+		_, index, err := s.proposeJobCommand(ctx, eng, "deleting a workflow",
+			&fsmpb.Command{Kind: &fsmpb.Command_DeleteWorkflow{DeleteWorkflow: c}})
+		return &apiv1.DeleteWorkflowResponse{Index: index}, err
+	})
 }
 
 // currentWorkflow returns the definition of a name, without the number of its workers.

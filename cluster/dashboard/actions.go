@@ -96,6 +96,13 @@ var actions = map[string]action{
 	"queue.purge": on(apiv1connect.FanfoldHandler.PurgeQueue, func(ns, name string) *apiv1.PurgeQueueRequest {
 		return &apiv1.PurgeQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
 	}),
+	"queue.delete": on(apiv1connect.FanfoldHandler.DeleteQueue, func(ns, name string) *apiv1.DeleteQueueRequest {
+		return &apiv1.DeleteQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
+	}),
+	"workflow.delete": on(apiv1connect.FanfoldHandler.DeleteWorkflow,
+		func(ns, name string) *apiv1.DeleteWorkflowRequest {
+			return &apiv1.DeleteWorkflowRequest{Namespace: ns, Name: name}
+		}),
 	"queue.set":         setQueue,
 	"limit.set":         setLimit,
 	"limit.delete":      deleteLimit,
@@ -162,7 +169,10 @@ var actions = map[string]action{
 }
 
 // pageAfterDelete maps the actions that delete a page's subject to the list to redirect to.
-var pageAfterDelete = map[string]string{"job.delete": "jobs", "schedule.delete": "schedules", "batch.delete": "batches", "endpoint.delete": "webhooks"}
+var pageAfterDelete = map[string]string{
+	"job.delete": "jobs", "schedule.delete": "schedules", "batch.delete": "batches", "endpoint.delete": "webhooks",
+	"queue.delete": "queues", "workflow.delete": "workflows",
+}
 
 func source(ns, name string) *apiv1.WebhookName {
 	return &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Source{Source: name}}

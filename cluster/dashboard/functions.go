@@ -153,6 +153,12 @@ func took(j *apiv1.JobStatus) string {
 
 // describeLimit says what a limit allows.
 func describeLimit(l *apiv1.Limit) string {
+	if l.GetKind() == "PAUSE" {
+		if l.GetPerPartition() {
+			return "a pause after a handler reported a rate limit"
+		}
+		return "a pause by an operator"
+	}
 	text := fmt.Sprintf("%d at a time", l.GetN())
 	if l.GetPeriodMs() > 0 {
 		text = fmt.Sprintf("%d per %s", l.GetN(), format.Millis(l.GetPeriodMs()))

@@ -24,7 +24,7 @@ func (d *dashboard) limitRows(ctx context.Context, namespace string, wanted func
 		return nil, err
 	}
 	counts := map[string]*countsView{}
-	for _, l := range res.GetLimits() {
+	for _, l := range slices.Concat(res.GetPauses(), res.GetLimits()) {
 		if !wanted(l.GetLimit()) {
 			continue
 		}

@@ -186,6 +186,9 @@ const (
 	LimitKind_LIMIT_KIND_RATE        LimitKind = 1 // n attempts in a period, evenly spaced, and a burst on top (GCRA)
 	LimitKind_LIMIT_KIND_WINDOW      LimitKind = 2 // at most n attempts begin in any window of the period's length
 	LimitKind_LIMIT_KIND_CONCURRENCY LimitKind = 3 // at most n leases at a time
+	// No task of the name starts for the period. It is stored like the pauses that handlers report,
+	// which per_partition selects. Since version 8.
+	LimitKind_LIMIT_KIND_PAUSE LimitKind = 4
 )
 
 // Enum value maps for LimitKind.
@@ -195,12 +198,14 @@ var (
 		1: "LIMIT_KIND_RATE",
 		2: "LIMIT_KIND_WINDOW",
 		3: "LIMIT_KIND_CONCURRENCY",
+		4: "LIMIT_KIND_PAUSE",
 	}
 	LimitKind_value = map[string]int32{
 		"LIMIT_KIND_UNSPECIFIED": 0,
 		"LIMIT_KIND_RATE":        1,
 		"LIMIT_KIND_WINDOW":      2,
 		"LIMIT_KIND_CONCURRENCY": 3,
+		"LIMIT_KIND_PAUSE":       4,
 	}
 )
 
@@ -377,6 +382,7 @@ type Command struct {
 	//	*Command_SetQueue
 	//	*Command_SetLimit
 	//	*Command_DeleteLimit
+	//	*Command_DeleteQueue
 	//	*Command_SetBudget
 	//	*Command_PauseQueue
 	//	*Command_ResumeQueue
@@ -415,6 +421,7 @@ type Command struct {
 	//	*Command_SetNamespace
 	//	*Command_DeleteNamespace
 	//	*Command_PurgeReplies
+	//	*Command_DeleteWorkflow
 	//	*Command_SendSignal
 	//	*Command_CreateLink
 	//	*Command_UseLink
@@ -662,6 +669,15 @@ func (x *Command) GetDeleteLimit() *DeleteLimit {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_DeleteLimit); ok {
 			return x.DeleteLimit
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeleteQueue() *DeleteQueue {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeleteQueue); ok {
+			return x.DeleteQueue
 		}
 	}
 	return nil
@@ -1009,6 +1025,15 @@ func (x *Command) GetPurgeReplies() *PurgeReplies {
 	return nil
 }
 
+func (x *Command) GetDeleteWorkflow() *DeleteWorkflow {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeleteWorkflow); ok {
+			return x.DeleteWorkflow
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSendSignal() *SendSignal {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SendSignal); ok {
@@ -1190,6 +1215,10 @@ type Command_DeleteLimit struct {
 	DeleteLimit *DeleteLimit `protobuf:"bytes,22,opt,name=delete_limit,json=deleteLimit,proto3,oneof"` // an operator
 }
 
+type Command_DeleteQueue struct {
+	DeleteQueue *DeleteQueue `protobuf:"bytes,23,opt,name=delete_queue,json=deleteQueue,proto3,oneof"` // an operator; since version 8
+}
+
 type Command_SetBudget struct {
 	SetBudget *SetBudget `protobuf:"bytes,24,opt,name=set_budget,json=setBudget,proto3,oneof"` // an operator
 }
@@ -1351,6 +1380,11 @@ type Command_PurgeReplies struct {
 	PurgeReplies *PurgeReplies `protobuf:"bytes,66,opt,name=purge_replies,json=purgeReplies,proto3,oneof"` // an operator; since version 7
 }
 
+type Command_DeleteWorkflow struct {
+	// Workflows by name: 67.
+	DeleteWorkflow *DeleteWorkflow `protobuf:"bytes,67,opt,name=delete_workflow,json=deleteWorkflow,proto3,oneof"` // an operator; since version 8
+}
+
 type Command_SendSignal struct {
 	// Signals: 70-74.
 	SendSignal *SendSignal `protobuf:"bytes,70,opt,name=send_signal,json=sendSignal,proto3,oneof"` // a client; since version 3
@@ -1434,6 +1468,8 @@ func (*Command_SetLimit) isCommand_Kind() {}
 
 func (*Command_DeleteLimit) isCommand_Kind() {}
 
+func (*Command_DeleteQueue) isCommand_Kind() {}
+
 func (*Command_SetBudget) isCommand_Kind() {}
 
 func (*Command_PauseQueue) isCommand_Kind() {}
@@ -1509,6 +1545,8 @@ func (*Command_SetNamespace) isCommand_Kind() {}
 func (*Command_DeleteNamespace) isCommand_Kind() {}
 
 func (*Command_PurgeReplies) isCommand_Kind() {}
+
+func (*Command_DeleteWorkflow) isCommand_Kind() {}
 
 func (*Command_SendSignal) isCommand_Kind() {}
 
@@ -7510,6 +7548,112 @@ func (x *PurgeQueue) GetQueue() string {
 	return ""
 }
 
+// DeleteQueue resets an unused queue and removes it from the lists. Since version 8.
+type DeleteQueue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteQueue) Reset() {
+	*x = DeleteQueue{}
+	mi := &file_fsmpb_command_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteQueue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteQueue) ProtoMessage() {}
+
+func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteQueue.ProtoReflect.Descriptor instead.
+func (*DeleteQueue) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *DeleteQueue) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DeleteQueue) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+// DeleteWorkflow removes the definition of a name that no worker registers. Since version 8.
+type DeleteWorkflow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteWorkflow) Reset() {
+	*x = DeleteWorkflow{}
+	mi := &file_fsmpb_command_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteWorkflow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteWorkflow) ProtoMessage() {}
+
+func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteWorkflow.ProtoReflect.Descriptor instead.
+func (*DeleteWorkflow) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *DeleteWorkflow) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DeleteWorkflow) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // SetBudget sets the quota of the whole cluster.
 type SetBudget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7520,7 +7664,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7532,7 +7676,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7545,7 +7689,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7566,7 +7710,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7578,7 +7722,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7591,7 +7735,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7621,7 +7765,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7633,7 +7777,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7646,7 +7790,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -7695,7 +7839,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7707,7 +7851,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7720,7 +7864,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -7833,7 +7977,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7845,7 +7989,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7858,7 +8002,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -7935,7 +8079,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7947,7 +8091,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7960,7 +8104,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Choice) GetLabel() string {
@@ -7989,7 +8133,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8001,7 +8145,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8014,7 +8158,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8054,7 +8198,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8066,7 +8210,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8079,7 +8223,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetToken) GetName() string {
@@ -8141,7 +8285,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8153,7 +8297,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8166,7 +8310,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8187,7 +8331,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8199,7 +8343,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8212,7 +8356,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -8237,7 +8381,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xb4#\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xc1$\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -8264,7 +8408,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bannounce\x18\x13 \x01(\v2\x18.fanfold.fsm.v1.AnnounceH\x00R\bannounce\x127\n" +
 	"\tset_queue\x18\x14 \x01(\v2\x18.fanfold.fsm.v1.SetQueueH\x00R\bsetQueue\x127\n" +
 	"\tset_limit\x18\x15 \x01(\v2\x18.fanfold.fsm.v1.SetLimitH\x00R\bsetLimit\x12@\n" +
-	"\fdelete_limit\x18\x16 \x01(\v2\x1b.fanfold.fsm.v1.DeleteLimitH\x00R\vdeleteLimit\x12:\n" +
+	"\fdelete_limit\x18\x16 \x01(\v2\x1b.fanfold.fsm.v1.DeleteLimitH\x00R\vdeleteLimit\x12@\n" +
+	"\fdelete_queue\x18\x17 \x01(\v2\x1b.fanfold.fsm.v1.DeleteQueueH\x00R\vdeleteQueue\x12:\n" +
 	"\n" +
 	"set_budget\x18\x18 \x01(\v2\x19.fanfold.fsm.v1.SetBudgetH\x00R\tsetBudget\x12=\n" +
 	"\vpause_queue\x18\x19 \x01(\v2\x1a.fanfold.fsm.v1.PauseQueueH\x00R\n" +
@@ -8310,7 +8455,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x0eset_disk_pause\x18A \x01(\v2\x1c.fanfold.fsm.v1.SetDiskPauseH\x00R\fsetDiskPause\x12C\n" +
 	"\rset_namespace\x18= \x01(\v2\x1c.fanfold.fsm.v1.SetNamespaceH\x00R\fsetNamespace\x12L\n" +
 	"\x10delete_namespace\x18> \x01(\v2\x1f.fanfold.fsm.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x12C\n" +
-	"\rpurge_replies\x18B \x01(\v2\x1c.fanfold.fsm.v1.PurgeRepliesH\x00R\fpurgeReplies\x12=\n" +
+	"\rpurge_replies\x18B \x01(\v2\x1c.fanfold.fsm.v1.PurgeRepliesH\x00R\fpurgeReplies\x12I\n" +
+	"\x0fdelete_workflow\x18C \x01(\v2\x1e.fanfold.fsm.v1.DeleteWorkflowH\x00R\x0edeleteWorkflow\x12=\n" +
 	"\vsend_signal\x18F \x01(\v2\x1a.fanfold.fsm.v1.SendSignalH\x00R\n" +
 	"sendSignal\x12=\n" +
 	"\vcreate_link\x18G \x01(\v2\x1a.fanfold.fsm.v1.CreateLinkH\x00R\n" +
@@ -8830,7 +8976,13 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\n" +
 	"PurgeQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05queue\x18\x02 \x01(\tR\x05queue\";\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\"A\n" +
+	"\vDeleteQueue\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\"B\n" +
+	"\x0eDeleteWorkflow\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\";\n" +
 	"\tSetBudget\x12.\n" +
 	"\x06budget\x18\x01 \x01(\v2\x16.fanfold.fsm.v1.BudgetR\x06budget\"2\n" +
 	"\x06Budget\x12\x12\n" +
@@ -8904,12 +9056,13 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x17LIMIT_SCOPE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11LIMIT_SCOPE_QUEUE\x10\x01\x12\x14\n" +
 	"\x10LIMIT_SCOPE_TASK\x10\x02\x12\x19\n" +
-	"\x15LIMIT_SCOPE_NAMESPACE\x10\x03*o\n" +
+	"\x15LIMIT_SCOPE_NAMESPACE\x10\x03*\x85\x01\n" +
 	"\tLimitKind\x12\x1a\n" +
 	"\x16LIMIT_KIND_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLIMIT_KIND_RATE\x10\x01\x12\x15\n" +
 	"\x11LIMIT_KIND_WINDOW\x10\x02\x12\x1a\n" +
-	"\x16LIMIT_KIND_CONCURRENCY\x10\x03*\x98\x01\n" +
+	"\x16LIMIT_KIND_CONCURRENCY\x10\x03\x12\x14\n" +
+	"\x10LIMIT_KIND_PAUSE\x10\x04*\x98\x01\n" +
 	"\rWebhookChange\x12\x1e\n" +
 	"\x1aWEBHOOK_CHANGE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15WEBHOOK_CHANGE_DELETE\x10\x01\x12\x18\n" +
@@ -8930,7 +9083,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
@@ -9020,28 +9173,30 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*DrainQueue)(nil),        // 85: fanfold.fsm.v1.DrainQueue
 	(*UndrainQueue)(nil),      // 86: fanfold.fsm.v1.UndrainQueue
 	(*PurgeQueue)(nil),        // 87: fanfold.fsm.v1.PurgeQueue
-	(*SetBudget)(nil),         // 88: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),            // 89: fanfold.fsm.v1.Budget
-	(*Retention)(nil),         // 90: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),        // 91: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),        // 92: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),            // 93: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 94: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 95: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 96: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 97: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 98: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 99: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 100: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 101: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 102: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 103: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 104: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 105: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 106: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 107: fanfold.fsm.v1.PurgeBatch
-	(*AnnounceWorkflows)(nil), // 108: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 109: fanfold.fsm.v1.Unique
+	(*DeleteQueue)(nil),       // 88: fanfold.fsm.v1.DeleteQueue
+	(*DeleteWorkflow)(nil),    // 89: fanfold.fsm.v1.DeleteWorkflow
+	(*SetBudget)(nil),         // 90: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 91: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 92: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 93: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 94: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),            // 95: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 96: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 97: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 98: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 99: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 100: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 101: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 102: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 103: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 104: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 105: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 106: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 107: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 108: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 109: fanfold.fsm.v1.PurgeBatch
+	(*AnnounceWorkflows)(nil), // 110: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 111: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -9067,134 +9222,136 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	62,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
 	64,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
 	65,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	88,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	83,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	84,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	85,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	86,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	87,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
-	17,  // 29: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
-	20,  // 30: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
-	21,  // 31: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
-	22,  // 32: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
-	23,  // 33: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	53,  // 34: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	55,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	56,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
-	52,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	103, // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	104, // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	105, // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	106, // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	107, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	75,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	78,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	79,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	81,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	82,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	66,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	71,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	67,  // 50: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
-	95,  // 51: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	96,  // 52: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
-	12,  // 53: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	97,  // 54: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
-	43,  // 55: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	108, // 56: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
-	61,  // 57: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
-	8,   // 58: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
-	10,  // 59: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	11,  // 60: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
-	91,  // 61: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	92,  // 62: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	94,  // 63: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	28,  // 64: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	29,  // 65: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	30,  // 66: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	31,  // 67: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	32,  // 68: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	48,  // 69: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 70: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 71: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	14,  // 72: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	13,  // 73: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	109, // 74: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	98,  // 75: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	99,  // 76: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	69,  // 77: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
-	13,  // 78: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 79: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 80: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	19,  // 81: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	69,  // 82: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	44,  // 83: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 84: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	100, // 85: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	13,  // 86: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	36,  // 87: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	37,  // 88: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	101, // 89: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	34,  // 90: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	35,  // 91: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 92: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	44,  // 93: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 94: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	13,  // 95: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	47,  // 96: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	50,  // 97: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	44,  // 98: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 99: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	44,  // 100: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 101: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	50,  // 102: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	68,  // 103: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	41,  // 104: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	44,  // 105: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 106: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 107: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	44,  // 108: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 109: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	54,  // 110: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	102, // 111: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	90,  // 112: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	90,  // 113: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	90,  // 114: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	89,  // 115: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 116: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 117: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	63,  // 118: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	63,  // 119: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	44,  // 120: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 121: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	44,  // 122: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 123: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	68,  // 124: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	47,  // 125: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	13,  // 126: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	70,  // 127: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	13,  // 128: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	50,  // 129: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	70,  // 130: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	72,  // 131: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	44,  // 132: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 133: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	73,  // 134: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	74,  // 135: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	76,  // 136: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	77,  // 137: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	74,  // 138: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 139: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	13,  // 140: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	80,  // 141: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	80,  // 142: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	89,  // 143: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	15,  // 144: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	93,  // 145: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	88,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
+	90,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	83,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	84,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	85,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	86,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	87,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	17,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
+	20,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
+	21,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
+	22,  // 33: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
+	23,  // 34: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
+	53,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	55,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	56,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	52,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
+	105, // 39: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	106, // 40: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	107, // 41: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	108, // 42: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	109, // 43: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	75,  // 44: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	78,  // 45: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	79,  // 46: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	81,  // 47: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	82,  // 48: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	66,  // 49: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	71,  // 50: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	67,  // 51: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
+	97,  // 52: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	98,  // 53: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	12,  // 54: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
+	99,  // 55: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	43,  // 56: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
+	110, // 57: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	61,  // 58: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	8,   // 59: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
+	10,  // 60: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
+	11,  // 61: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
+	89,  // 62: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
+	93,  // 63: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	94,  // 64: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	96,  // 65: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	28,  // 66: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	29,  // 67: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	30,  // 68: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	31,  // 69: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	32,  // 70: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	48,  // 71: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 72: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 73: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	14,  // 74: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	13,  // 75: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	111, // 76: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	100, // 77: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	101, // 78: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	69,  // 79: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	13,  // 80: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 81: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 82: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	19,  // 83: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	69,  // 84: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	44,  // 85: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 86: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	102, // 87: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	13,  // 88: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	36,  // 89: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	37,  // 90: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	103, // 91: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	34,  // 92: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	35,  // 93: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 94: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	44,  // 95: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 96: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	13,  // 97: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	47,  // 98: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	50,  // 99: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	44,  // 100: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 101: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	44,  // 102: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 103: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	50,  // 104: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	68,  // 105: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	41,  // 106: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	44,  // 107: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 108: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	41,  // 109: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	44,  // 110: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 111: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	54,  // 112: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	104, // 113: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	92,  // 114: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	92,  // 115: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	92,  // 116: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	91,  // 117: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 118: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 119: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	63,  // 120: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	63,  // 121: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	44,  // 122: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 123: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	44,  // 124: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 125: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	68,  // 126: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	47,  // 127: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	13,  // 128: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	70,  // 129: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	13,  // 130: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	50,  // 131: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	70,  // 132: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	72,  // 133: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	44,  // 134: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	45,  // 135: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	73,  // 136: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	74,  // 137: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	76,  // 138: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	77,  // 139: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	74,  // 140: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 141: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	13,  // 142: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	80,  // 143: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	80,  // 144: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	91,  // 145: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	15,  // 146: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	95,  // 147: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	148, // [148:148] is the sub-list for method output_type
+	148, // [148:148] is the sub-list for method input_type
+	148, // [148:148] is the sub-list for extension type_name
+	148, // [148:148] is the sub-list for extension extendee
+	0,   // [0:148] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9227,6 +9384,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_SetQueue)(nil),
 		(*Command_SetLimit)(nil),
 		(*Command_DeleteLimit)(nil),
+		(*Command_DeleteQueue)(nil),
 		(*Command_SetBudget)(nil),
 		(*Command_PauseQueue)(nil),
 		(*Command_ResumeQueue)(nil),
@@ -9265,6 +9423,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_SetNamespace)(nil),
 		(*Command_DeleteNamespace)(nil),
 		(*Command_PurgeReplies)(nil),
+		(*Command_DeleteWorkflow)(nil),
 		(*Command_SendSignal)(nil),
 		(*Command_CreateLink)(nil),
 		(*Command_UseLink)(nil),
@@ -9288,7 +9447,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   98,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

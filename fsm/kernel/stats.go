@@ -43,6 +43,9 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 	defer m.applying.Unlock()
 	all := make([]Line, 0, len(m.Names.Queues))
 	for _, q := range m.Names.Queues[1:] {
+		if q.Deleted {
+			continue
+		}
 		l := Line{
 			Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Slots: q.SlotCount(),
 			Runnable: runnable(q), Isolated: q.SuspectCount(), Paused: q.Paused, Begun: q.GrantCount(),

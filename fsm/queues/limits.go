@@ -25,6 +25,9 @@ const (
 //
 // Refusals: INVALID, TOO_LARGE (too many limits or names).
 func (t Tx) SetLimit(c *fsmpb.SetLimit) txn.Answer {
+	if t.isPause(c.Limit) {
+		return t.pauseTask(c.Limit)
+	}
 	p, r := checkLimit(c.Limit)
 	if r != nil {
 		return txn.Answer{Refusal: r}
@@ -58,6 +61,9 @@ func (t Tx) createLimit(p *fsmpb.Limit) {
 		l.ID = t.AllLimits()[n-1].ID + 1
 	}
 	t.M.AddLimit(l)
+	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_QUEUE {
+		t.M.Names.UseQueue(t.EnsureQueue(l.Namespace, l.Name))
+	}
 	t.Set(record.KeyLimit(l.ID), l.Encode())
 	if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
 		t.CountHeld(l)
@@ -98,6 +104,9 @@ func (t Tx) DropLimits(namespace string) {
 func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) txn.Answer {
 	if c.Limit == nil {
 		return txn.Reject(refusal.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
+	}
+	if t.isPause(c.Limit) {
+		return t.liftPauses(c.Limit)
 	}
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
 		return txn.Reject(refusal.CodeInvalid,

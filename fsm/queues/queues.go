@@ -39,6 +39,9 @@ func (c Checker) Check() {
 		if q.Live != want.Live || q.Ended != want.Ended {
 			c.Bad("queue %s has jobs %v, ended %v, and says %v, %v", q.Name, want.Live, want.Ended, q.Live, q.Ended)
 		}
+		if q.Deleted && useOf(q, c.M.Limits) != "" {
+			c.Bad("queue %s is deleted, and has %s", q.Name, useOf(q, c.M.Limits))
+		}
 		total.Jobs += q.Live.Jobs
 		total.Bytes += q.Stored()
 		sum := spaces[q.Namespace]

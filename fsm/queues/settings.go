@@ -39,6 +39,7 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
+	t.M.Names.UseQueue(q)
 	t.setQuotaAndRetention(q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
@@ -90,7 +91,7 @@ func (t Tx) setPaused(q *dispatch.Queue, paused bool) {
 // knownQueue returns the queue that an operator's command names. It rejects an unknown name instead
 // of creating the queue, because such a name is usually a typo.
 func (t Tx) knownQueue(namespace, name string) (*dispatch.Queue, *refusal.Refusal) {
-	if q := t.M.FindQueue(namespace, name); q != nil {
+	if q := t.M.FindQueue(namespace, name); q != nil && !q.Deleted {
 		return q, nil
 	}
 	return nil, refusal.New(refusal.CodeNotFound,

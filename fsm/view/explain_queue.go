@@ -26,12 +26,13 @@ func (x *explainer) pending(ref record.TaskRef) {
 	position := w.Ahead + 1
 	if w.PausedUntil > x.v.WallMS() {
 		x.add(Reason{Why: WhyRateLimited, Queue: w.Queue, UntilMS: w.PausedUntil, Position: position,
-			Text: "a handler of task " + w.Kind + " reported a rate limit" + inPartition(w.Partition)})
+			Text: "a handler of task " + w.Kind + " reported a rate limit" + inPartition(w.Partition) +
+				x.retryNowHint(meta.VersionPauses)})
 	}
 	for _, l := range w.Limits {
 		x.add(Reason{
 			Why: WhyLimitFull, Queue: w.Queue, Limit: l.Limit, UntilMS: l.UntilMS, Position: position,
-			Text: limitText(l, w.Partition),
+			Text: limitText(l, w.Partition) + l.holders,
 		})
 	}
 	free := x.workers(&w, x.kindOf(ref), position)
@@ -44,6 +45,14 @@ func (x *explainer) pending(ref record.TaskRef) {
 	for i := before; i < len(x.e.Reasons); i++ {
 		x.e.Reasons[i].SinceMS = cmp.Or(x.e.Reasons[i].SinceMS, w.SinceMS)
 	}
+}
+
+// retryNowHint returns the advice for a wait that retry-now ends from a cluster version on.
+func (x *explainer) retryNowHint(gate uint32) string {
+	if x.v.State.Version < gate {
+		return ""
+	}
+	return "; end the wait with `fanfold job retry-now " + x.j.ID.String() + "`"
 }
 
 func (x *explainer) kindOf(ref record.TaskRef) string {
@@ -82,6 +91,8 @@ func limitText(l LimitFull, partition string) string {
 		where += inPartition(cmp.Or(partition, `""`))
 	}
 	switch l.Limit.GetKind() {
+	case fsmpb.LimitKind_LIMIT_KIND_PAUSE:
+		return where + " was paused by an operator"
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		return fmt.Sprintf("%s is at its concurrency limit of %d running attempts", where, l.Limit.GetN())
 	default:

@@ -2,6 +2,7 @@ package view
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -38,6 +39,39 @@ func (v View) LimitsAt(namespace string, wallMS int64) (all []LimitView, err err
 	return all, nil
 }
 
+// PausesAt lists the tasks of a namespace that are paused at a wall time. The pauses that the
+// handlers of a task have reported are one per-partition limit, whose FreeMS is when the last ends.
+func (v View) PausesAt(namespace string, wallMS int64) (all []LimitView, err error) {
+	defer record.Catch(&err)
+	type row struct {
+		kind     uint32
+		reported bool
+	}
+	rows := make(map[row]int)
+	prefix := record.KeyLimiter(0, "")
+	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+		until := v.State.Shown(dispatch.DecodePause(b))
+		if until <= max(wallMS, v.WallMS()) {
+			return true
+		}
+		kind, partition := dispatch.ParsePauseKey(k)
+		r := row{kind, partition != dispatch.AllPartitions}
+		if _, ok := rows[r]; !ok {
+			rows[r] = len(all)
+			l := dispatch.DecodeKind(kind, v.Disk.MustGet(record.KeyKind(kind))).PauseLimit()
+			l.PerPartition = r.reported
+			all = append(all, LimitView{Limit: l, Full: true})
+		}
+		pause := &all[rows[r]]
+		pause.FreeMS = max(pause.FreeMS, until)
+		if r.reported {
+			pause.Partitions++
+		}
+		return true
+	})
+	return slices.DeleteFunc(all, func(l LimitView) bool { return l.Limit.Namespace != namespace }), nil
+}
+
 func (v View) limit(l *dispatch.Limit, now int64) LimitView {
 	view := LimitView{Limit: l.Proto()}
 	for _, s := range l.States {
@@ -61,7 +95,12 @@ func (v View) limit(l *dispatch.Limit, now int64) LimitView {
 type limitInputs struct {
 	queues map[uint32]*dispatch.Queue
 	kinds  map[uint32]*dispatch.Kind
-	leases []*dispatch.Lease
+	leases []sessionLease
+}
+
+type sessionLease struct {
+	*dispatch.Lease
+	session uint64
 }
 
 func (v View) limitInputs() limitInputs {
@@ -71,8 +110,9 @@ func (v View) limitInputs() limitInputs {
 		n.kinds[id] = dispatch.DecodeKind(id, bytes.Clone(b))
 		return true
 	})
-	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(_, b []byte) bool {
-		n.leases = append(n.leases, dispatch.DecodeLease(bytes.Clone(b)))
+	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
+		session, _ := record.ParseLease(k)
+		n.leases = append(n.leases, sessionLease{dispatch.DecodeLease(bytes.Clone(b)), session})
 		return true
 	})
 	return n

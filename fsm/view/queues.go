@@ -2,6 +2,7 @@ package view
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -51,6 +52,7 @@ func (v View) QueuesByID() map[uint32]*dispatch.Queue {
 func (v View) Queues() (all []QueueView, err error) {
 	defer record.Catch(&err)
 	queues := v.QueuesByID()
+	maps.DeleteFunc(queues, func(_ uint32, q *dispatch.Queue) bool { return q.Deleted })
 	byID := make(map[uint32]*QueueView)
 	for id, q := range queues {
 		byID[id] = queueView(q)

@@ -34,6 +34,8 @@ type WhyNot struct {
 type LimitFull struct {
 	Limit   *fsmpb.Limit
 	UntilMS int64 // when it admits the next task, in Unix ms; 0 = when a lease ends
+
+	holders string // describes the leases that fill a concurrency limit
 }
 
 // aheadMax limits how many tasks WhyNot counts ahead of a task.
@@ -155,12 +157,21 @@ func (v View) workersFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, version
 	})
 }
 
-// limitsFor finds the limits and the handler pause that hold back a task.
-func (v View) limitsFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, n limitInputs) {
-	if b := v.Disk.Get(record.KeyPause(k.ID, w.Partition)); b != nil {
+// pausedUntil returns the wall time at which a pause ends, or 0 if there is none.
+func (v View) pausedUntil(k *dispatch.Kind, partition string) int64 {
+	if b := v.Disk.Get(record.KeyPause(k.ID, partition)); b != nil {
 		if until := dispatch.DecodePause(b); until > v.State.NowMS {
-			w.PausedUntil = v.State.Shown(until)
+			return v.State.Shown(until)
 		}
+	}
+	return 0
+}
+
+// limitsFor finds the limits and the pauses that hold back a task.
+func (v View) limitsFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, n limitInputs) {
+	w.PausedUntil = v.pausedUntil(k, w.Partition)
+	if until := v.pausedUntil(k, dispatch.AllPartitions); until > 0 {
+		w.Limits = append(w.Limits, LimitFull{Limit: k.PauseLimit(), UntilMS: until})
 	}
 	v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(key, b []byte) bool {
 		l := dispatch.DecodeLimit(record.BigEndian.Uint32(key[1:]), bytes.Clone(b))
@@ -174,7 +185,9 @@ func (v View) limitsFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, n limitI
 		}
 		if s := l.States[partition]; s != nil {
 			if ok, until := s.Room(v.State.NowMS); !ok {
-				w.Limits = append(w.Limits, LimitFull{Limit: l.Proto(), UntilMS: v.State.Shown(until)})
+				w.Limits = append(w.Limits, LimitFull{
+					Limit: l.Proto(), UntilMS: v.State.Shown(until), holders: v.holders(l, partition, n),
+				})
 			}
 		}
 		return true

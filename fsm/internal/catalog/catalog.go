@@ -6,7 +6,7 @@
 // restarts would undo a deploy, and a canary would stay current after it was stopped.
 //
 // When the last worker of a name leaves, its definition is retired: it stays current, so that jobs
-// can be submitted while the workers are down, until the namespace needs the room.
+// can be submitted while the workers are down, until it is deleted or the namespace needs the room.
 package catalog
 
 import (
@@ -85,6 +85,30 @@ func Withdraw(t *txn.Tx, session uint64) {
 	}
 	t.Del(at)
 	open(t, s.Namespace).remove(r.definitions)
+}
+
+// Delete removes the retired definition of a name, and those that are archived for pinned jobs.
+// Jobs and schedules have their own copies of the graph.
+//
+// Refusals: NOT_FOUND, CONFLICT (a worker has registered the name).
+func Delete(t *txn.Tx, c *fsmpb.DeleteWorkflow) txn.Answer {
+	if r := txn.RequireVersion(t, meta.VersionDeleteNames, "deleting a workflow needs"); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	name := refusal.Truncate(c.Name, 255)
+	if first(t, definitionsOf(c.Namespace, c.Name)) != nil {
+		return txn.Reject(refusal.CodeConflict, "workflow %q still has workers: stop them first", name)
+	}
+	retired := decodeWorkflow(t.Get(key(partRetired, c.Namespace, c.Name)))
+	if retired == nil {
+		return txn.Reject(refusal.CodeNotFound,
+			"there is no retired workflow %q: `fanfold workflow list` shows those with 0 workers", name)
+	}
+	e := open(t, c.Namespace)
+	e.forget(retired)
+	e.save()
+	e.unarchive(c.Name)
+	return txn.Answer{}
 }
 
 // RemoveSome deletes up to limit retired or archived records of a namespace, and counts them.

@@ -126,8 +126,23 @@ func (e *editor) dropOldest(a *archive) {
 		a.versions = a.versions[1:]
 		return
 	}
+	e.dropArchived(a, a.versions[0], w)
+}
+
+// unarchive deletes the definitions of a name from all archived versions.
+func (e *editor) unarchive(name string) {
+	a := decodeArchive(e.t.Get(keyArchive(e.namespace)))
+	for _, version := range a.versions {
+		if w := decodeWorkflow(e.t.Get(keyOfVersion(partArchived, e.namespace, version, name))); w != nil {
+			e.dropArchived(&a, version, w)
+		}
+	}
+	e.saveArchive(a)
+}
+
+func (e *editor) dropArchived(a *archive, version string, w *fsmpb.Workflow) {
 	e.spend(w)
-	e.t.Del(keyOfVersion(partArchived, e.namespace, a.versions[0], w.Name))
+	e.t.Del(keyOfVersion(partArchived, e.namespace, version, w.Name))
 	a.size -= Size(w)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -68,4 +69,25 @@ func TestVersions_TheArchiveIsLimitedAndGoesWithItsNamespace(t *testing.T) {
 			t.Errorf("%d records outlive their namespace", n)
 		}
 	}
+}
+
+func TestDelete_RemovesARetiredWorkflowFromAllVersions(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	remove := &fsmpb.Command{Kind: &fsmpb.Command_DeleteWorkflow{
+		DeleteWorkflow: &fsmpb.DeleteWorkflow{Namespace: "default", Name: "order"},
+	}}
+	h.Refused(remove, refusal.CodeInvalid)
+	h.Answer(kernel.FinishUpgrade(meta.Version))
+	for _, version := range []string{"v1", "v2"} {
+		session := startVersion(h, version, 1)
+		h.Refused(remove, refusal.CodeConflict)
+		h.Answer(fsmtest.CloseWorker(session, false))
+	}
+	h.Accepted(h.Apply(remove))
+	for _, version := range []string{"", "v1", "v2"} {
+		wantGraph(t, h, version, "")
+	}
+	h.Refused(remove, refusal.CodeNotFound)
+	startVersion(h, "v3", 1)
+	wantGraph(t, h, "v1", "v3")
 }

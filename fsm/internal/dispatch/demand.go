@@ -75,9 +75,9 @@ func (d *demand) length(l *Lane) uint64 {
 	return uint64(l.window.Items.Len())
 }
 
-// admit is like take, but returns 0 if a handler has paused the kind in this partition.
+// admit is like take, but returns 0 if the kind is paused in this partition.
 func (d *demand) admit(kind *Kind, limits []*Limit, partition string, n uint64) uint64 {
-	if n > 0 && d.dispatcher.pauses[pauseKey{kind.ID, partition}] > d.dispatcher.state.NowMS {
+	if n > 0 && d.dispatcher.pausedUntil(kind.ID, partition) > d.dispatcher.state.NowMS {
 		d.rateLimited = true
 		return 0
 	}

@@ -260,13 +260,12 @@ func (d *Dispatcher) overallLimits(q *Queue, k *Kind) (f blockage) {
 	return f
 }
 
-// partitionLimits returns the blockage from the limits for one fairness key, including a pause that
-// a handler requested.
+// partitionLimits returns the blockage from the limits for one fairness key, including pauses.
 func (d *Dispatcher) partitionLimits(q *Queue, k *Kind, partition string) (f blockage) {
 	f.add(q.limits, true, partition, d.state.NowMS)
 	f.add(k.limits, true, partition, d.state.NowMS)
 	if len(d.pauses) > 0 {
-		if until := d.pauses[pauseKey{k.ID, partition}]; until > d.state.NowMS {
+		if until := d.pausedUntil(k.ID, partition); until > d.state.NowMS {
 			f.blocked, f.until = true, max(f.until, until)
 		}
 	}

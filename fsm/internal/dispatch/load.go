@@ -52,7 +52,8 @@ func (d *Dispatcher) loadLimits(from storedState) {
 			d.SetExpiry(s)
 			continue
 		}
-		d.setPause(pauseKey{record.BigEndian.Uint32(k[5:]), string(k[9:])}, 0, DecodePause(v))
+		kind, partition := ParsePauseKey(k)
+		d.setPause(pauseKey{kind, partition}, 0, DecodePause(v))
 	}
 	for k, v := range from.ScanTag(record.TagBegan) {
 		id, name, ms := record.ParseBegan(k)

@@ -1,12 +1,24 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/record"
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// AllPartitions stands for the fairness key in an operator's pause, which applies to all of them.
+// No real key has a control character.
+const AllPartitions = "\x00"
 
 // pauseKey identifies a pause, which stops the grants of one task kind for one fairness key after a
-// handler has reported a rate limit.
+// handler has reported a rate limit, or for AllPartitions.
 type pauseKey struct {
 	kind      uint32
 	partition string
+}
+
+// ParsePauseKey is the inverse of record.KeyPause.
+func ParsePauseKey(k []byte) (kind uint32, partition string) {
+	return record.BigEndian.Uint32(k[5:]), string(k[9:])
 }
 
 func EncodePause(until int64) []byte {
@@ -41,13 +53,83 @@ func (d *Dispatcher) setPause(key pauseKey, old, until int64) {
 	d.Expiries.ReplaceOrInsert(Expiry{At: until, kind: key.kind, Name: key.partition})
 }
 
-// DropPauses ends the pauses that the handlers of a namespace have asked for.
-func (d *Dispatcher) DropPauses(namespace string) {
-	for key, until := range d.pauses { // Order-independent: each pause has its own key and expiry.
-		if d.names.Kinds[key.kind].Namespace == namespace {
-			delete(d.pauses, key)
-			d.Expiries.Delete(Expiry{At: until, kind: key.kind, Name: key.partition})
-			d.records.Del(record.KeyPause(key.kind, key.partition))
+// PauseAll sets the end of an operator's pause of a kind, which may also shorten it.
+func (d *Dispatcher) PauseAll(kind uint32, until int64) {
+	key := pauseKey{kind, AllPartitions}
+	d.setPause(key, d.pauses[key], until)
+	d.records.Set(record.KeyPause(kind, AllPartitions), EncodePause(until))
+	d.pausesChanged(kind)
+}
+
+// pausedUntil returns when the pauses of a kind and a fairness key end, which may be in the past.
+func (d *Dispatcher) pausedUntil(kind uint32, partition string) int64 {
+	return max(d.pauses[pauseKey{kind, partition}], d.pauses[pauseKey{kind, AllPartitions}])
+}
+
+// PauseLimit describes a pause of the kind as a limit.
+func (k *Kind) PauseLimit() *fsmpb.Limit {
+	return &fsmpb.Limit{
+		Namespace: k.Namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: k.Name,
+		Kind: fsmpb.LimitKind_LIMIT_KIND_PAUSE,
+	}
+}
+
+// LiftPauses ends the pauses of a kind, or only those that handlers have reported, and counts them.
+func (d *Dispatcher) LiftPauses(kind uint32, onlyReported bool) (lifted int) {
+	d.work.Visits += len(d.pauses)
+	for key := range d.pauses { // Order-independent: each pause has its own key and expiry.
+		if key.kind == kind && (!onlyReported || key.partition != AllPartitions) {
+			d.dropPause(key)
+			lifted++
 		}
 	}
+	d.pausesChanged(kind)
+	return lifted
+}
+
+// HasReportedPause reports whether a handler has paused a kind in a partition.
+func (d *Dispatcher) HasReportedPause(kind uint32, part uint64) bool {
+	return d.pauses[pauseKey{kind, d.partitionName(part)}] > d.state.NowMS
+}
+
+// LiftReportedPause ends such a pause, if there is one. It visits only the lanes of that fairness
+// key, because it may be called for each of very many.
+func (d *Dispatcher) LiftReportedPause(kind uint32, part uint64) {
+	if !d.HasReportedPause(kind, part) {
+		return
+	}
+	name := d.partitionName(part)
+	d.dropPause(pauseKey{kind, name})
+	for _, id := range d.names.Kinds[kind].queues {
+		q := d.names.Queues[id]
+		d.Look(q)
+		if p := q.partitions[name]; p != nil {
+			for _, l := range p.lanes {
+				d.unpark(l)
+				d.reposition(l)
+			}
+		}
+	}
+}
+
+// pausesChanged reconsiders the queues in which tasks of a kind wait.
+func (d *Dispatcher) pausesChanged(kind uint32) {
+	for _, id := range d.names.Kinds[kind].queues {
+		d.unparkAll(d.names.Queues[id])
+	}
+}
+
+// DropPauses ends the pauses of a namespace that has no tasks.
+func (d *Dispatcher) DropPauses(namespace string) {
+	for key := range d.pauses { // Order-independent: each pause has its own key and expiry.
+		if d.names.Kinds[key.kind].Namespace == namespace {
+			d.dropPause(key)
+		}
+	}
+}
+
+func (d *Dispatcher) dropPause(key pauseKey) {
+	d.Expiries.Delete(Expiry{At: d.pauses[key], kind: key.kind, Name: key.partition})
+	delete(d.pauses, key)
+	d.records.Del(record.KeyPause(key.kind, key.partition))
 }

@@ -26,6 +26,7 @@ type Queue struct {
 	Live            Usage                   // unfinished jobs
 	Ended           [len(EndedStates)]Usage // ended jobs that are still stored
 	ReplyBytes      uint64                  // the stored replies of its jobs, which outlive them
+	Deleted         bool                    // it is left out of lists; see Registry.UseQueue
 	dirty           bool
 
 	Control *QueueSettings // stored in a separate record; nil: nothing is set
@@ -67,11 +68,14 @@ func (q *Queue) Encode() []byte {
 		e.Uint(n.Jobs)
 		e.Uint(n.Bytes)
 	}
-	if q.noPrefetchTasks > 0 || q.ReplyBytes > 0 { // optional: usually zero, and absent from older records
+	if q.noPrefetchTasks > 0 || q.ReplyBytes > 0 || q.Deleted { // optional: usually zero, and absent from older records
 		e.Uint(q.noPrefetchTasks)
 	}
-	if q.ReplyBytes > 0 {
+	if q.ReplyBytes > 0 || q.Deleted {
 		e.Uint(q.ReplyBytes)
+	}
+	if q.Deleted {
+		e.Bool(true)
 	}
 	return e
 }
@@ -97,6 +101,7 @@ func DecodeQueue(id uint32, b []byte) *Queue {
 	if len(d.B) > 0 {
 		q.ReplyBytes = d.Uint()
 	}
+	q.Deleted = len(d.B) > 0 && d.Bool()
 	d.End()
 	return q
 }

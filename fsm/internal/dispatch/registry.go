@@ -43,6 +43,15 @@ func (n *Registry) EnsureQueue(namespace, name string) *Queue {
 	return q
 }
 
+// UseQueue brings back a deleted queue. EnsureQueue must not, because it is also called to fill
+// caches, at times that differ between replicas.
+func (n *Registry) UseQueue(q *Queue) {
+	if q.Deleted {
+		q.Deleted = false
+		n.TouchQueue(q)
+	}
+}
+
 // EnsureKind returns a kind, which it creates if necessary.
 func (n *Registry) EnsureKind(namespace, name string) *Kind {
 	if id, ok := n.KindIDs[[2]string{namespace, name}]; ok {

@@ -170,7 +170,9 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 		Version: c.Version, Key: c.Key,
 	}
 	for _, q := range c.Queues {
-		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.names.EnsureQueue(c.Namespace, q.Queue).ID, Slots: q.Slots})
+		queue := d.names.EnsureQueue(c.Namespace, q.Queue)
+		d.names.UseQueue(queue)
+		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: queue.ID, Slots: q.Slots})
 	}
 	d.attach(s)
 	return s

@@ -70,6 +70,7 @@ func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 		jobs = 0
 	} else {
 		q.Live.change(jobs, bytes)
+		n.UseQueue(q)
 	}
 	q.Space.Total.change(jobs, bytes)
 	n.Total.change(jobs, bytes)

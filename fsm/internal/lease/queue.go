@@ -185,6 +185,7 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 		return
 	}
 	q := t.M.Names.Queues[sp.Queue]
+	t.M.Names.UseQueue(q)
 	q.Pending = uint64(int64(q.Pending) + delta)
 	if sp.Meter != nil {
 		sp.Meter.Waiting += delta

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -14,7 +15,7 @@ import (
 
 // StartJob starts a delayed job now, or changes its start time. The job's timeout and its relative
 // start deadline count from the start time, and move with it. It implements sdk.Client.Start. With
-// Retries set, it calls liftIsolation and retryNow instead.
+// Retries set, it calls liftIsolation, lease.Expedite and retryNow instead.
 //
 // Refusals: NOT_FOUND, INVALID (the time), CONFLICT (a future time for a job that has started, is
 // debounced, or has an earlier start deadline).
@@ -27,7 +28,11 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 		return txn.UnknownJob(c.Job)
 	case c.Retries && t.Since(meta.VersionRetryNow):
 		lifted := liftIsolation(t, j)
+		lifted += lease.Expedite(t, j)
 		a := retryNow(t, j)
+		if a.Count > 0 {
+			lease.Expedite(t, j) // for the tasks that have just been queued, and are counted already
+		}
 		a.Count += lifted
 		return a
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:

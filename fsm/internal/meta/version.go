@@ -113,6 +113,9 @@ const (
 	VersionMessages      = Version8 // the messages of functions have receipts and checksums, and wait at limits
 	VersionDirectSignals = Version8 // a signal for one job of a strict function stays with that job
 
+	VersionPauses      = Version8 // operators pause tasks, and lift the pauses that handlers report
+	VersionDeleteNames = Version8 // DeleteQueue and DeleteWorkflow
+
 	VersionPinnedGraphs = Version8 // a pinned job that starts by name gets its version's graph
 
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff

@@ -231,4 +231,6 @@ var Table = []Row{
 	{Golden: &fsmpb.RetryJob{Job: id, Resend: true}},
 	{Golden: &fsmpb.SendSignal{Name: "s", Sum: 2}},
 	{Golden: submitWith(&fsmpb.JobOptions{WaitingSender: id})},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.DeleteQueue{Namespace: "default", Queue: "q"}},
+	{NotModeled: noExistingJob, Golden: &fsmpb.DeleteWorkflow{Namespace: "default", Name: "w"}},
 }

@@ -8036,7 +8036,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x9b@\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xc4A\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -8065,7 +8065,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bRollJobs\x12\x1b.fanfold.v1.RollJobsRequest\x1a\x1c.fanfold.v1.RollJobsResponse\x12`\n" +
 	"\x11AnnounceWorkflows\x12$.fanfold.v1.AnnounceWorkflowsRequest\x1a%.fanfold.v1.AnnounceWorkflowsResponse\x12T\n" +
 	"\rListWorkflows\x12 .fanfold.v1.ListWorkflowsRequest\x1a!.fanfold.v1.ListWorkflowsResponse\x12N\n" +
-	"\vGetWorkflow\x12\x1e.fanfold.v1.GetWorkflowRequest\x1a\x1f.fanfold.v1.GetWorkflowResponse\x12Q\n" +
+	"\vGetWorkflow\x12\x1e.fanfold.v1.GetWorkflowRequest\x1a\x1f.fanfold.v1.GetWorkflowResponse\x12W\n" +
+	"\x0eDeleteWorkflow\x12!.fanfold.v1.DeleteWorkflowRequest\x1a\".fanfold.v1.DeleteWorkflowResponse\x12Q\n" +
 	"\fListVersions\x12\x1f.fanfold.v1.ListVersionsRequest\x1a .fanfold.v1.ListVersionsResponse\x12?\n" +
 	"\x06SetMap\x12\x19.fanfold.v1.SetMapRequest\x1a\x1a.fanfold.v1.SetMapResponse\x12K\n" +
 	"\n" +
@@ -8101,7 +8102,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"DrainQueue\x12\x1d.fanfold.v1.DrainQueueRequest\x1a\x1e.fanfold.v1.DrainQueueResponse\x12Q\n" +
 	"\fUndrainQueue\x12\x1f.fanfold.v1.UndrainQueueRequest\x1a .fanfold.v1.UndrainQueueResponse\x12K\n" +
 	"\n" +
-	"PurgeQueue\x12\x1d.fanfold.v1.PurgeQueueRequest\x1a\x1e.fanfold.v1.PurgeQueueResponse\x12K\n" +
+	"PurgeQueue\x12\x1d.fanfold.v1.PurgeQueueRequest\x1a\x1e.fanfold.v1.PurgeQueueResponse\x12N\n" +
+	"\vDeleteQueue\x12\x1e.fanfold.v1.DeleteQueueRequest\x1a\x1f.fanfold.v1.DeleteQueueResponse\x12K\n" +
 	"\n" +
 	"ListLimits\x12\x1d.fanfold.v1.ListLimitsRequest\x1a\x1e.fanfold.v1.ListLimitsResponse\x12E\n" +
 	"\bSetLimit\x12\x1b.fanfold.v1.SetLimitRequest\x1a\x1c.fanfold.v1.SetLimitResponse\x12N\n" +
@@ -8295,145 +8297,149 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*AnnounceWorkflowsRequest)(nil),   // 118: fanfold.v1.AnnounceWorkflowsRequest
 	(*ListWorkflowsRequest)(nil),       // 119: fanfold.v1.ListWorkflowsRequest
 	(*GetWorkflowRequest)(nil),         // 120: fanfold.v1.GetWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 121: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 122: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 123: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 124: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 125: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 126: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 127: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 128: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 129: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 130: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 131: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 132: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 133: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 134: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 135: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 136: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 137: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 138: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 139: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 140: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 141: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 142: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 143: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 144: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 145: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 146: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 147: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 148: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 149: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 150: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 151: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 152: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 153: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 154: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 155: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 156: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 157: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 158: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 159: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 160: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 161: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 162: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 163: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 164: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 165: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 166: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 167: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 168: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 169: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 170: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 171: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 172: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 173: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 174: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 175: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 176: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 177: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 178: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 179: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 180: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 181: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 182: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 183: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 184: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 185: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 186: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 187: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 188: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 189: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 190: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 191: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 192: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 193: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 194: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 195: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 196: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 197: fanfold.v1.GetWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 198: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 199: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 200: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 201: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 202: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 203: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 204: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 205: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 206: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 207: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 208: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 209: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 210: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 211: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 212: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 213: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 214: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 215: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 216: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 217: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 218: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 219: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 220: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 221: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 222: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 223: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 224: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 225: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 226: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 227: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 228: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 229: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 230: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 231: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 232: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 233: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 234: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 235: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 236: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 237: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 238: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 239: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 240: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 241: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 242: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 243: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 244: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 245: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 246: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 247: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 248: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 249: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 250: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 251: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 252: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 253: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 254: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 255: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 256: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 257: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 258: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 259: fanfold.v1.PurgeRepliesResponse
+	(*DeleteWorkflowRequest)(nil),      // 121: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 122: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 123: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 124: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 125: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 126: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 127: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 128: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 129: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 130: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 131: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 132: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 133: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 134: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 135: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 136: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 137: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 138: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 139: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 140: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 141: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 142: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 143: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 144: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 145: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 146: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 147: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 148: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 149: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 150: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 151: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 152: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 153: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 154: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 155: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 156: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 157: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 158: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 159: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 160: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 161: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 162: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 163: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 164: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 165: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 166: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 167: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 168: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 169: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 170: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 171: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 172: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 173: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 174: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 175: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 176: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 177: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 178: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 179: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 180: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 181: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 182: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 183: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 184: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 185: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 186: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 187: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 188: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 189: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 190: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 191: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 192: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 193: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 194: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 195: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 196: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 197: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 198: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 199: fanfold.v1.GetWorkflowResponse
+	(*DeleteWorkflowResponse)(nil),     // 200: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 201: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 202: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 203: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 204: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 205: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 206: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 207: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 208: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 209: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 210: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 211: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 212: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 213: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 214: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 215: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 216: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 217: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 218: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 219: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 220: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 221: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 222: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 223: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 224: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 225: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 226: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 227: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 228: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 229: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 230: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 231: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 232: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 233: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 234: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 235: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 236: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 237: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 238: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 239: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 240: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 241: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 242: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 243: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 244: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 245: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 246: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 247: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 248: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 249: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 250: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 251: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 252: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 253: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 254: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 255: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 256: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 257: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 258: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 259: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 260: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 261: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 262: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 263: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	88,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -8566,192 +8572,196 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	118, // 127: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
 	119, // 128: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
 	120, // 129: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	121, // 130: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	122, // 131: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	123, // 132: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 133: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	124, // 134: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 135: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 136: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 137: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 138: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 139: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 140: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 141: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	54,  // 142: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	57,  // 143: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	59,  // 144: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	70,  // 145: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	72,  // 146: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	74,  // 147: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	76,  // 148: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	78,  // 149: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	80,  // 150: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	125, // 151: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	126, // 152: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	127, // 153: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	128, // 154: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	129, // 155: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	130, // 156: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	131, // 157: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	132, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	133, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	134, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	135, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	136, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	137, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	138, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	139, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	140, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	141, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	142, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	143, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	144, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	145, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	146, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	147, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	148, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	149, // 175: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	150, // 176: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	151, // 177: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	152, // 178: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	153, // 179: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	154, // 180: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	155, // 181: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	156, // 182: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	157, // 183: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	158, // 184: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	159, // 185: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	160, // 186: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	161, // 187: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	162, // 188: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	163, // 189: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	164, // 190: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	165, // 191: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	166, // 192: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	167, // 193: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	168, // 194: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	169, // 195: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	170, // 196: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	171, // 197: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	172, // 198: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	173, // 199: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	174, // 200: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	175, // 201: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	176, // 202: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	177, // 203: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	178, // 204: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	179, // 205: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	180, // 206: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	181, // 207: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	182, // 208: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 209: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 210: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 211: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 212: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 213: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 214: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	183, // 215: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	184, // 216: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	185, // 217: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	186, // 218: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 219: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 220: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 221: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 222: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	187, // 223: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 224: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	188, // 225: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	189, // 226: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	190, // 227: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	191, // 228: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	192, // 229: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	193, // 230: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	194, // 231: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	195, // 232: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	196, // 233: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	197, // 234: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	198, // 235: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	199, // 236: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	200, // 237: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 238: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	201, // 239: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 240: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 241: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 242: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	46,  // 243: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	46,  // 244: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	46,  // 245: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 246: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	55,  // 247: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	58,  // 248: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	62,  // 249: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	71,  // 250: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	73,  // 251: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	75,  // 252: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	77,  // 253: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	79,  // 254: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	81,  // 255: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	202, // 256: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	203, // 257: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	204, // 258: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	205, // 259: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	206, // 260: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	207, // 261: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	208, // 262: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	209, // 263: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	210, // 264: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	211, // 265: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	212, // 266: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	213, // 267: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	214, // 268: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	215, // 269: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	216, // 270: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	217, // 271: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	218, // 272: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	219, // 273: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	220, // 274: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	221, // 275: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	222, // 276: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	223, // 277: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	224, // 278: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	225, // 279: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	226, // 280: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	227, // 281: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	228, // 282: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	229, // 283: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	230, // 284: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	231, // 285: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	232, // 286: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	233, // 287: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	234, // 288: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	235, // 289: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	236, // 290: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	237, // 291: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	238, // 292: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	239, // 293: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	240, // 294: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	241, // 295: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	242, // 296: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	243, // 297: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	244, // 298: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	245, // 299: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	246, // 300: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	247, // 301: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	248, // 302: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	249, // 303: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	250, // 304: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	251, // 305: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	252, // 306: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	253, // 307: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	254, // 308: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	255, // 309: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	256, // 310: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	257, // 311: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	258, // 312: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	259, // 313: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	209, // [209:314] is the sub-list for method output_type
-	104, // [104:209] is the sub-list for method input_type
+	121, // 130: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	122, // 131: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	123, // 132: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	124, // 133: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 134: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	125, // 135: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 136: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 137: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 138: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 139: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 140: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 141: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 142: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	54,  // 143: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	57,  // 144: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	59,  // 145: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	70,  // 146: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	72,  // 147: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	74,  // 148: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	76,  // 149: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	78,  // 150: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	80,  // 151: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	126, // 152: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	127, // 153: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	128, // 154: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	129, // 155: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	130, // 156: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	131, // 157: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	132, // 158: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	133, // 159: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	134, // 160: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	135, // 161: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	136, // 162: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	137, // 163: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	138, // 164: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	139, // 165: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	140, // 166: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	141, // 167: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	142, // 168: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	143, // 169: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	144, // 170: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	145, // 171: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	146, // 172: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	147, // 173: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	148, // 174: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	149, // 175: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	150, // 176: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	151, // 177: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	152, // 178: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	153, // 179: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	154, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	155, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	156, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	157, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	158, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	159, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	160, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	161, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	162, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	163, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	164, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	165, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	166, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	167, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	168, // 194: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	169, // 195: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	170, // 196: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	171, // 197: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	172, // 198: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	173, // 199: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	174, // 200: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	175, // 201: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	176, // 202: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	177, // 203: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	178, // 204: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	179, // 205: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	180, // 206: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	181, // 207: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	182, // 208: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	183, // 209: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	184, // 210: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 211: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 212: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 213: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 214: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 215: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 216: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	185, // 217: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	186, // 218: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	187, // 219: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	188, // 220: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 221: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 222: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 223: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 224: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	189, // 225: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 226: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	190, // 227: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	191, // 228: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	192, // 229: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	193, // 230: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	194, // 231: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	195, // 232: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	196, // 233: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	197, // 234: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	198, // 235: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	199, // 236: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	200, // 237: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	201, // 238: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	202, // 239: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	203, // 240: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 241: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	204, // 242: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 243: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 244: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 245: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	46,  // 246: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	46,  // 247: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	46,  // 248: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 249: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	55,  // 250: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	58,  // 251: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	62,  // 252: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	71,  // 253: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	73,  // 254: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	75,  // 255: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	77,  // 256: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	79,  // 257: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	81,  // 258: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	205, // 259: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	206, // 260: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	207, // 261: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	208, // 262: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	209, // 263: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	210, // 264: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	211, // 265: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	212, // 266: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	213, // 267: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	214, // 268: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	215, // 269: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	216, // 270: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	217, // 271: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	218, // 272: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	219, // 273: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	220, // 274: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	221, // 275: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	222, // 276: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	223, // 277: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	224, // 278: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	225, // 279: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	226, // 280: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	227, // 281: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	228, // 282: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	229, // 283: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	230, // 284: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	231, // 285: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	232, // 286: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	233, // 287: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	234, // 288: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	235, // 289: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	236, // 290: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	237, // 291: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	238, // 292: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	239, // 293: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	240, // 294: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	241, // 295: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	242, // 296: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	243, // 297: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	244, // 298: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	245, // 299: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	246, // 300: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	247, // 301: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	248, // 302: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	249, // 303: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	250, // 304: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	251, // 305: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	252, // 306: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	253, // 307: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	254, // 308: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	255, // 309: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	256, // 310: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	257, // 311: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	258, // 312: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	259, // 313: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	260, // 314: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	261, // 315: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	262, // 316: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	263, // 317: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	211, // [211:318] is the sub-list for method output_type
+	104, // [104:211] is the sub-list for method input_type
 	104, // [104:104] is the sub-list for extension type_name
 	104, // [104:104] is the sub-list for extension extendee
 	0,   // [0:104] is the sub-list for field type_name

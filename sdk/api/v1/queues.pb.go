@@ -516,6 +516,94 @@ func (x *PurgeQueueResponse) GetIndex() uint64 {
 	return 0
 }
 
+type DeleteQueueRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          *QueueName             `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteQueueRequest) Reset() {
+	*x = DeleteQueueRequest{}
+	mi := &file_v1_queues_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteQueueRequest) ProtoMessage() {}
+
+func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_queues_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
+func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
+	return file_v1_queues_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DeleteQueueRequest) GetName() *QueueName {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+type DeleteQueueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteQueueResponse) Reset() {
+	*x = DeleteQueueResponse{}
+	mi := &file_v1_queues_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteQueueResponse) ProtoMessage() {}
+
+func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_queues_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
+func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
+	return file_v1_queues_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DeleteQueueResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type GetQueueRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          *QueueName             `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -526,7 +614,7 @@ type GetQueueRequest struct {
 
 func (x *GetQueueRequest) Reset() {
 	*x = GetQueueRequest{}
-	mi := &file_v1_queues_proto_msgTypes[11]
+	mi := &file_v1_queues_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +626,7 @@ func (x *GetQueueRequest) String() string {
 func (*GetQueueRequest) ProtoMessage() {}
 
 func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[11]
+	mi := &file_v1_queues_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +639,7 @@ func (x *GetQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{11}
+	return file_v1_queues_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetQueueRequest) GetName() *QueueName {
@@ -578,7 +666,7 @@ type GetQueueResponse struct {
 
 func (x *GetQueueResponse) Reset() {
 	*x = GetQueueResponse{}
-	mi := &file_v1_queues_proto_msgTypes[12]
+	mi := &file_v1_queues_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +678,7 @@ func (x *GetQueueResponse) String() string {
 func (*GetQueueResponse) ProtoMessage() {}
 
 func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[12]
+	mi := &file_v1_queues_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +691,7 @@ func (x *GetQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{12}
+	return file_v1_queues_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetQueueResponse) GetQueue() *Queue {
@@ -631,7 +719,7 @@ type SetQueueRequest struct {
 
 func (x *SetQueueRequest) Reset() {
 	*x = SetQueueRequest{}
-	mi := &file_v1_queues_proto_msgTypes[13]
+	mi := &file_v1_queues_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +731,7 @@ func (x *SetQueueRequest) String() string {
 func (*SetQueueRequest) ProtoMessage() {}
 
 func (x *SetQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[13]
+	mi := &file_v1_queues_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +744,7 @@ func (x *SetQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueueRequest.ProtoReflect.Descriptor instead.
 func (*SetQueueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{13}
+	return file_v1_queues_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetQueueRequest) GetName() *QueueName {
@@ -682,7 +770,7 @@ type SetQueueResponse struct {
 
 func (x *SetQueueResponse) Reset() {
 	*x = SetQueueResponse{}
-	mi := &file_v1_queues_proto_msgTypes[14]
+	mi := &file_v1_queues_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +782,7 @@ func (x *SetQueueResponse) String() string {
 func (*SetQueueResponse) ProtoMessage() {}
 
 func (x *SetQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[14]
+	mi := &file_v1_queues_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +795,7 @@ func (x *SetQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueueResponse.ProtoReflect.Descriptor instead.
 func (*SetQueueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{14}
+	return file_v1_queues_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetQueueResponse) GetIndex() uint64 {
@@ -735,7 +823,7 @@ type QueueSettings struct {
 
 func (x *QueueSettings) Reset() {
 	*x = QueueSettings{}
-	mi := &file_v1_queues_proto_msgTypes[15]
+	mi := &file_v1_queues_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +835,7 @@ func (x *QueueSettings) String() string {
 func (*QueueSettings) ProtoMessage() {}
 
 func (x *QueueSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[15]
+	mi := &file_v1_queues_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +848,7 @@ func (x *QueueSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSettings.ProtoReflect.Descriptor instead.
 func (*QueueSettings) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{15}
+	return file_v1_queues_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueueSettings) GetAgeingMs() int64 {
@@ -818,7 +906,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_v1_queues_proto_msgTypes[16]
+	mi := &file_v1_queues_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +918,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[16]
+	mi := &file_v1_queues_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +931,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{16}
+	return file_v1_queues_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -878,7 +966,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_v1_queues_proto_msgTypes[17]
+	mi := &file_v1_queues_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +978,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[17]
+	mi := &file_v1_queues_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +991,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{17}
+	return file_v1_queues_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -936,7 +1024,7 @@ type QueueJobs struct {
 
 func (x *QueueJobs) Reset() {
 	*x = QueueJobs{}
-	mi := &file_v1_queues_proto_msgTypes[18]
+	mi := &file_v1_queues_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1036,7 @@ func (x *QueueJobs) String() string {
 func (*QueueJobs) ProtoMessage() {}
 
 func (x *QueueJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[18]
+	mi := &file_v1_queues_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1049,7 @@ func (x *QueueJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueJobs.ProtoReflect.Descriptor instead.
 func (*QueueJobs) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{18}
+	return file_v1_queues_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *QueueJobs) GetUnfinished() *JobTally {
@@ -1016,7 +1104,7 @@ type JobTally struct {
 
 func (x *JobTally) Reset() {
 	*x = JobTally{}
-	mi := &file_v1_queues_proto_msgTypes[19]
+	mi := &file_v1_queues_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1028,7 +1116,7 @@ func (x *JobTally) String() string {
 func (*JobTally) ProtoMessage() {}
 
 func (x *JobTally) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[19]
+	mi := &file_v1_queues_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1041,7 +1129,7 @@ func (x *JobTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobTally.ProtoReflect.Descriptor instead.
 func (*JobTally) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{19}
+	return file_v1_queues_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JobTally) GetJobs() uint64 {
@@ -1079,7 +1167,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_v1_queues_proto_msgTypes[20]
+	mi := &file_v1_queues_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1179,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[20]
+	mi := &file_v1_queues_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1192,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{20}
+	return file_v1_queues_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Queue) GetName() string {
@@ -1206,11 +1294,11 @@ type Limit struct {
 	Scope        string                 `protobuf:"bytes,2,opt,name=scope,proto3" json:"scope,omitempty"`                                    // QUEUE or TASK
 	Name         string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                                      // of the queue or the task
 	PerPartition bool                   `protobuf:"varint,4,opt,name=per_partition,json=perPartition,proto3" json:"per_partition,omitempty"` // each partition has its own n
-	// RATE (n per period, evenly spaced, with a burst), WINDOW (at most n in any period) or
-	// CONCURRENCY (at most n at a time)
+	// RATE (n per period, evenly spaced, with a burst), WINDOW (at most n in any period),
+	// CONCURRENCY (at most n at a time) or PAUSE (no task of the name starts for the period)
 	Kind          string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
 	N             uint64 `protobuf:"varint,6,opt,name=n,proto3" json:"n,omitempty"`                               // 1 to 1,000,000; a window: 1 to 10,000
-	PeriodMs      int64  `protobuf:"varint,7,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // RATE, WINDOW: 1 ms to 30 days
+	PeriodMs      int64  `protobuf:"varint,7,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // RATE, WINDOW, PAUSE: 1 ms to 30 days
 	Burst         uint64 `protobuf:"varint,8,opt,name=burst,proto3" json:"burst,omitempty"`                       // RATE: how many tasks may start at once after idle time; 0 = 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1218,7 +1306,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_v1_queues_proto_msgTypes[21]
+	mi := &file_v1_queues_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1318,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[21]
+	mi := &file_v1_queues_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1331,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{21}
+	return file_v1_queues_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -1311,7 +1399,7 @@ type SetLimitRequest struct {
 
 func (x *SetLimitRequest) Reset() {
 	*x = SetLimitRequest{}
-	mi := &file_v1_queues_proto_msgTypes[22]
+	mi := &file_v1_queues_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1411,7 @@ func (x *SetLimitRequest) String() string {
 func (*SetLimitRequest) ProtoMessage() {}
 
 func (x *SetLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[22]
+	mi := &file_v1_queues_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1424,7 @@ func (x *SetLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{22}
+	return file_v1_queues_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetLimitRequest) GetLimit() *Limit {
@@ -1355,7 +1443,7 @@ type SetLimitResponse struct {
 
 func (x *SetLimitResponse) Reset() {
 	*x = SetLimitResponse{}
-	mi := &file_v1_queues_proto_msgTypes[23]
+	mi := &file_v1_queues_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1455,7 @@ func (x *SetLimitResponse) String() string {
 func (*SetLimitResponse) ProtoMessage() {}
 
 func (x *SetLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[23]
+	mi := &file_v1_queues_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1468,7 @@ func (x *SetLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{23}
+	return file_v1_queues_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetLimitResponse) GetIndex() uint64 {
@@ -1390,7 +1478,8 @@ func (x *SetLimitResponse) GetIndex() uint64 {
 	return 0
 }
 
-// DeleteLimitRequest needs only the fields that identify the limit.
+// DeleteLimitRequest needs only the fields that identify the limit. The kind PAUSE lifts all pauses
+// of a task or, with per_partition, only those that its handlers have reported.
 type DeleteLimitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Limit         *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1400,7 +1489,7 @@ type DeleteLimitRequest struct {
 
 func (x *DeleteLimitRequest) Reset() {
 	*x = DeleteLimitRequest{}
-	mi := &file_v1_queues_proto_msgTypes[24]
+	mi := &file_v1_queues_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1501,7 @@ func (x *DeleteLimitRequest) String() string {
 func (*DeleteLimitRequest) ProtoMessage() {}
 
 func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[24]
+	mi := &file_v1_queues_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1514,7 @@ func (x *DeleteLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLimitRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{24}
+	return file_v1_queues_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteLimitRequest) GetLimit() *Limit {
@@ -1444,7 +1533,7 @@ type DeleteLimitResponse struct {
 
 func (x *DeleteLimitResponse) Reset() {
 	*x = DeleteLimitResponse{}
-	mi := &file_v1_queues_proto_msgTypes[25]
+	mi := &file_v1_queues_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1545,7 @@ func (x *DeleteLimitResponse) String() string {
 func (*DeleteLimitResponse) ProtoMessage() {}
 
 func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[25]
+	mi := &file_v1_queues_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1558,7 @@ func (x *DeleteLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLimitResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{25}
+	return file_v1_queues_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteLimitResponse) GetIndex() uint64 {
@@ -1489,7 +1578,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_v1_queues_proto_msgTypes[26]
+	mi := &file_v1_queues_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1590,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[26]
+	mi := &file_v1_queues_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1603,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{26}
+	return file_v1_queues_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListLimitsRequest) GetNamespace() string {
@@ -1532,16 +1621,19 @@ func (x *ListLimitsRequest) GetConsistency() Consistency {
 }
 
 type ListLimitsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limits        []*LimitStatus         `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Limits []*LimitStatus         `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
+	Index  uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The paused tasks, as limits of the kind PAUSE. The pauses that the handlers of a task have
+	// reported are one element with per_partition, whose free_ms is when the last of them ends.
+	Pauses        []*LimitStatus `protobuf:"bytes,3,rep,name=pauses,proto3" json:"pauses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_v1_queues_proto_msgTypes[27]
+	mi := &file_v1_queues_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1645,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[27]
+	mi := &file_v1_queues_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1658,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{27}
+	return file_v1_queues_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListLimitsResponse) GetLimits() []*LimitStatus {
@@ -1581,6 +1673,13 @@ func (x *ListLimitsResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *ListLimitsResponse) GetPauses() []*LimitStatus {
+	if x != nil {
+		return x.Pauses
+	}
+	return nil
 }
 
 // LimitStatus is a limit and its current usage. The usage of a per-partition limit is summed over
@@ -1599,7 +1698,7 @@ type LimitStatus struct {
 
 func (x *LimitStatus) Reset() {
 	*x = LimitStatus{}
-	mi := &file_v1_queues_proto_msgTypes[28]
+	mi := &file_v1_queues_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1710,7 @@ func (x *LimitStatus) String() string {
 func (*LimitStatus) ProtoMessage() {}
 
 func (x *LimitStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[28]
+	mi := &file_v1_queues_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1723,7 @@ func (x *LimitStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitStatus.ProtoReflect.Descriptor instead.
 func (*LimitStatus) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{28}
+	return file_v1_queues_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LimitStatus) GetLimit() *Limit {
@@ -1671,7 +1770,7 @@ type SetBudgetRequest struct {
 
 func (x *SetBudgetRequest) Reset() {
 	*x = SetBudgetRequest{}
-	mi := &file_v1_queues_proto_msgTypes[29]
+	mi := &file_v1_queues_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1782,7 @@ func (x *SetBudgetRequest) String() string {
 func (*SetBudgetRequest) ProtoMessage() {}
 
 func (x *SetBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[29]
+	mi := &file_v1_queues_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1795,7 @@ func (x *SetBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudgetRequest.ProtoReflect.Descriptor instead.
 func (*SetBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{29}
+	return file_v1_queues_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetBudgetRequest) GetBudget() *Budget {
@@ -1715,7 +1814,7 @@ type SetBudgetResponse struct {
 
 func (x *SetBudgetResponse) Reset() {
 	*x = SetBudgetResponse{}
-	mi := &file_v1_queues_proto_msgTypes[30]
+	mi := &file_v1_queues_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1826,7 @@ func (x *SetBudgetResponse) String() string {
 func (*SetBudgetResponse) ProtoMessage() {}
 
 func (x *SetBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[30]
+	mi := &file_v1_queues_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1839,7 @@ func (x *SetBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudgetResponse.ProtoReflect.Descriptor instead.
 func (*SetBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{30}
+	return file_v1_queues_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetBudgetResponse) GetIndex() uint64 {
@@ -1759,7 +1858,7 @@ type GetBudgetRequest struct {
 
 func (x *GetBudgetRequest) Reset() {
 	*x = GetBudgetRequest{}
-	mi := &file_v1_queues_proto_msgTypes[31]
+	mi := &file_v1_queues_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1771,7 +1870,7 @@ func (x *GetBudgetRequest) String() string {
 func (*GetBudgetRequest) ProtoMessage() {}
 
 func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[31]
+	mi := &file_v1_queues_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1784,7 +1883,7 @@ func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetRequest.ProtoReflect.Descriptor instead.
 func (*GetBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{31}
+	return file_v1_queues_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetBudgetRequest) GetConsistency() Consistency {
@@ -1806,7 +1905,7 @@ type GetBudgetResponse struct {
 
 func (x *GetBudgetResponse) Reset() {
 	*x = GetBudgetResponse{}
-	mi := &file_v1_queues_proto_msgTypes[32]
+	mi := &file_v1_queues_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1917,7 @@ func (x *GetBudgetResponse) String() string {
 func (*GetBudgetResponse) ProtoMessage() {}
 
 func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_queues_proto_msgTypes[32]
+	mi := &file_v1_queues_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1930,7 @@ func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetResponse.ProtoReflect.Descriptor instead.
 func (*GetBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_v1_queues_proto_rawDescGZIP(), []int{32}
+	return file_v1_queues_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *GetBudgetResponse) GetBudget() *Budget {
@@ -1883,6 +1982,10 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x11PurgeQueueRequest\x12)\n" +
 	"\x04name\x18\x01 \x01(\v2\x15.fanfold.v1.QueueNameR\x04name\"*\n" +
 	"\x12PurgeQueueResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"?\n" +
+	"\x12DeleteQueueRequest\x12)\n" +
+	"\x04name\x18\x01 \x01(\v2\x15.fanfold.v1.QueueNameR\x04name\"+\n" +
+	"\x13DeleteQueueResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"w\n" +
 	"\x0fGetQueueRequest\x12)\n" +
 	"\x04name\x18\x01 \x01(\v2\x15.fanfold.v1.QueueNameR\x04name\x129\n" +
@@ -1959,10 +2062,11 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"l\n" +
 	"\x11ListLimitsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"[\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"\x8c\x01\n" +
 	"\x12ListLimitsResponse\x12/\n" +
 	"\x06limits\x18\x01 \x03(\v2\x17.fanfold.v1.LimitStatusR\x06limits\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x97\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12/\n" +
+	"\x06pauses\x18\x03 \x03(\v2\x17.fanfold.v1.LimitStatusR\x06pauses\"\x97\x01\n" +
 	"\vLimitStatus\x12'\n" +
 	"\x05limit\x18\x01 \x01(\v2\x11.fanfold.v1.LimitR\x05limit\x12\x12\n" +
 	"\x04held\x18\x02 \x01(\x04R\x04held\x12\x1e\n" +
@@ -1994,7 +2098,7 @@ func file_v1_queues_proto_rawDescGZIP() []byte {
 	return file_v1_queues_proto_rawDescData
 }
 
-var file_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_v1_queues_proto_goTypes = []any{
 	(*QueueName)(nil),            // 0: fanfold.v1.QueueName
 	(*PauseQueueRequest)(nil),    // 1: fanfold.v1.PauseQueueRequest
@@ -2007,30 +2111,32 @@ var file_v1_queues_proto_goTypes = []any{
 	(*UndrainQueueResponse)(nil), // 8: fanfold.v1.UndrainQueueResponse
 	(*PurgeQueueRequest)(nil),    // 9: fanfold.v1.PurgeQueueRequest
 	(*PurgeQueueResponse)(nil),   // 10: fanfold.v1.PurgeQueueResponse
-	(*GetQueueRequest)(nil),      // 11: fanfold.v1.GetQueueRequest
-	(*GetQueueResponse)(nil),     // 12: fanfold.v1.GetQueueResponse
-	(*SetQueueRequest)(nil),      // 13: fanfold.v1.SetQueueRequest
-	(*SetQueueResponse)(nil),     // 14: fanfold.v1.SetQueueResponse
-	(*QueueSettings)(nil),        // 15: fanfold.v1.QueueSettings
-	(*Retention)(nil),            // 16: fanfold.v1.Retention
-	(*Budget)(nil),               // 17: fanfold.v1.Budget
-	(*QueueJobs)(nil),            // 18: fanfold.v1.QueueJobs
-	(*JobTally)(nil),             // 19: fanfold.v1.JobTally
-	(*Queue)(nil),                // 20: fanfold.v1.Queue
-	(*Limit)(nil),                // 21: fanfold.v1.Limit
-	(*SetLimitRequest)(nil),      // 22: fanfold.v1.SetLimitRequest
-	(*SetLimitResponse)(nil),     // 23: fanfold.v1.SetLimitResponse
-	(*DeleteLimitRequest)(nil),   // 24: fanfold.v1.DeleteLimitRequest
-	(*DeleteLimitResponse)(nil),  // 25: fanfold.v1.DeleteLimitResponse
-	(*ListLimitsRequest)(nil),    // 26: fanfold.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),   // 27: fanfold.v1.ListLimitsResponse
-	(*LimitStatus)(nil),          // 28: fanfold.v1.LimitStatus
-	(*SetBudgetRequest)(nil),     // 29: fanfold.v1.SetBudgetRequest
-	(*SetBudgetResponse)(nil),    // 30: fanfold.v1.SetBudgetResponse
-	(*GetBudgetRequest)(nil),     // 31: fanfold.v1.GetBudgetRequest
-	(*GetBudgetResponse)(nil),    // 32: fanfold.v1.GetBudgetResponse
-	nil,                          // 33: fanfold.v1.QueueSettings.WeightsEntry
-	(Consistency)(0),             // 34: fanfold.v1.Consistency
+	(*DeleteQueueRequest)(nil),   // 11: fanfold.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),  // 12: fanfold.v1.DeleteQueueResponse
+	(*GetQueueRequest)(nil),      // 13: fanfold.v1.GetQueueRequest
+	(*GetQueueResponse)(nil),     // 14: fanfold.v1.GetQueueResponse
+	(*SetQueueRequest)(nil),      // 15: fanfold.v1.SetQueueRequest
+	(*SetQueueResponse)(nil),     // 16: fanfold.v1.SetQueueResponse
+	(*QueueSettings)(nil),        // 17: fanfold.v1.QueueSettings
+	(*Retention)(nil),            // 18: fanfold.v1.Retention
+	(*Budget)(nil),               // 19: fanfold.v1.Budget
+	(*QueueJobs)(nil),            // 20: fanfold.v1.QueueJobs
+	(*JobTally)(nil),             // 21: fanfold.v1.JobTally
+	(*Queue)(nil),                // 22: fanfold.v1.Queue
+	(*Limit)(nil),                // 23: fanfold.v1.Limit
+	(*SetLimitRequest)(nil),      // 24: fanfold.v1.SetLimitRequest
+	(*SetLimitResponse)(nil),     // 25: fanfold.v1.SetLimitResponse
+	(*DeleteLimitRequest)(nil),   // 26: fanfold.v1.DeleteLimitRequest
+	(*DeleteLimitResponse)(nil),  // 27: fanfold.v1.DeleteLimitResponse
+	(*ListLimitsRequest)(nil),    // 28: fanfold.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),   // 29: fanfold.v1.ListLimitsResponse
+	(*LimitStatus)(nil),          // 30: fanfold.v1.LimitStatus
+	(*SetBudgetRequest)(nil),     // 31: fanfold.v1.SetBudgetRequest
+	(*SetBudgetResponse)(nil),    // 32: fanfold.v1.SetBudgetResponse
+	(*GetBudgetRequest)(nil),     // 33: fanfold.v1.GetBudgetRequest
+	(*GetBudgetResponse)(nil),    // 34: fanfold.v1.GetBudgetResponse
+	nil,                          // 35: fanfold.v1.QueueSettings.WeightsEntry
+	(Consistency)(0),             // 36: fanfold.v1.Consistency
 }
 var file_v1_queues_proto_depIdxs = []int32{
 	0,  // 0: fanfold.v1.PauseQueueRequest.name:type_name -> fanfold.v1.QueueName
@@ -2038,36 +2144,38 @@ var file_v1_queues_proto_depIdxs = []int32{
 	0,  // 2: fanfold.v1.DrainQueueRequest.name:type_name -> fanfold.v1.QueueName
 	0,  // 3: fanfold.v1.UndrainQueueRequest.name:type_name -> fanfold.v1.QueueName
 	0,  // 4: fanfold.v1.PurgeQueueRequest.name:type_name -> fanfold.v1.QueueName
-	0,  // 5: fanfold.v1.GetQueueRequest.name:type_name -> fanfold.v1.QueueName
-	34, // 6: fanfold.v1.GetQueueRequest.consistency:type_name -> fanfold.v1.Consistency
-	20, // 7: fanfold.v1.GetQueueResponse.queue:type_name -> fanfold.v1.Queue
-	0,  // 8: fanfold.v1.SetQueueRequest.name:type_name -> fanfold.v1.QueueName
-	15, // 9: fanfold.v1.SetQueueRequest.settings:type_name -> fanfold.v1.QueueSettings
-	33, // 10: fanfold.v1.QueueSettings.weights:type_name -> fanfold.v1.QueueSettings.WeightsEntry
-	16, // 11: fanfold.v1.QueueSettings.success:type_name -> fanfold.v1.Retention
-	16, // 12: fanfold.v1.QueueSettings.failure:type_name -> fanfold.v1.Retention
-	16, // 13: fanfold.v1.QueueSettings.canceled:type_name -> fanfold.v1.Retention
-	17, // 14: fanfold.v1.QueueSettings.budget:type_name -> fanfold.v1.Budget
-	19, // 15: fanfold.v1.QueueJobs.unfinished:type_name -> fanfold.v1.JobTally
-	19, // 16: fanfold.v1.QueueJobs.success:type_name -> fanfold.v1.JobTally
-	19, // 17: fanfold.v1.QueueJobs.failure:type_name -> fanfold.v1.JobTally
-	19, // 18: fanfold.v1.QueueJobs.canceled:type_name -> fanfold.v1.JobTally
-	15, // 19: fanfold.v1.Queue.settings:type_name -> fanfold.v1.QueueSettings
-	18, // 20: fanfold.v1.Queue.jobs:type_name -> fanfold.v1.QueueJobs
-	21, // 21: fanfold.v1.SetLimitRequest.limit:type_name -> fanfold.v1.Limit
-	21, // 22: fanfold.v1.DeleteLimitRequest.limit:type_name -> fanfold.v1.Limit
-	34, // 23: fanfold.v1.ListLimitsRequest.consistency:type_name -> fanfold.v1.Consistency
-	28, // 24: fanfold.v1.ListLimitsResponse.limits:type_name -> fanfold.v1.LimitStatus
-	21, // 25: fanfold.v1.LimitStatus.limit:type_name -> fanfold.v1.Limit
-	17, // 26: fanfold.v1.SetBudgetRequest.budget:type_name -> fanfold.v1.Budget
-	34, // 27: fanfold.v1.GetBudgetRequest.consistency:type_name -> fanfold.v1.Consistency
-	17, // 28: fanfold.v1.GetBudgetResponse.budget:type_name -> fanfold.v1.Budget
-	19, // 29: fanfold.v1.GetBudgetResponse.used:type_name -> fanfold.v1.JobTally
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	0,  // 5: fanfold.v1.DeleteQueueRequest.name:type_name -> fanfold.v1.QueueName
+	0,  // 6: fanfold.v1.GetQueueRequest.name:type_name -> fanfold.v1.QueueName
+	36, // 7: fanfold.v1.GetQueueRequest.consistency:type_name -> fanfold.v1.Consistency
+	22, // 8: fanfold.v1.GetQueueResponse.queue:type_name -> fanfold.v1.Queue
+	0,  // 9: fanfold.v1.SetQueueRequest.name:type_name -> fanfold.v1.QueueName
+	17, // 10: fanfold.v1.SetQueueRequest.settings:type_name -> fanfold.v1.QueueSettings
+	35, // 11: fanfold.v1.QueueSettings.weights:type_name -> fanfold.v1.QueueSettings.WeightsEntry
+	18, // 12: fanfold.v1.QueueSettings.success:type_name -> fanfold.v1.Retention
+	18, // 13: fanfold.v1.QueueSettings.failure:type_name -> fanfold.v1.Retention
+	18, // 14: fanfold.v1.QueueSettings.canceled:type_name -> fanfold.v1.Retention
+	19, // 15: fanfold.v1.QueueSettings.budget:type_name -> fanfold.v1.Budget
+	21, // 16: fanfold.v1.QueueJobs.unfinished:type_name -> fanfold.v1.JobTally
+	21, // 17: fanfold.v1.QueueJobs.success:type_name -> fanfold.v1.JobTally
+	21, // 18: fanfold.v1.QueueJobs.failure:type_name -> fanfold.v1.JobTally
+	21, // 19: fanfold.v1.QueueJobs.canceled:type_name -> fanfold.v1.JobTally
+	17, // 20: fanfold.v1.Queue.settings:type_name -> fanfold.v1.QueueSettings
+	20, // 21: fanfold.v1.Queue.jobs:type_name -> fanfold.v1.QueueJobs
+	23, // 22: fanfold.v1.SetLimitRequest.limit:type_name -> fanfold.v1.Limit
+	23, // 23: fanfold.v1.DeleteLimitRequest.limit:type_name -> fanfold.v1.Limit
+	36, // 24: fanfold.v1.ListLimitsRequest.consistency:type_name -> fanfold.v1.Consistency
+	30, // 25: fanfold.v1.ListLimitsResponse.limits:type_name -> fanfold.v1.LimitStatus
+	30, // 26: fanfold.v1.ListLimitsResponse.pauses:type_name -> fanfold.v1.LimitStatus
+	23, // 27: fanfold.v1.LimitStatus.limit:type_name -> fanfold.v1.Limit
+	19, // 28: fanfold.v1.SetBudgetRequest.budget:type_name -> fanfold.v1.Budget
+	36, // 29: fanfold.v1.GetBudgetRequest.consistency:type_name -> fanfold.v1.Consistency
+	19, // 30: fanfold.v1.GetBudgetResponse.budget:type_name -> fanfold.v1.Budget
+	21, // 31: fanfold.v1.GetBudgetResponse.used:type_name -> fanfold.v1.JobTally
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_v1_queues_proto_init() }
@@ -2076,14 +2184,14 @@ func file_v1_queues_proto_init() {
 		return
 	}
 	file_v1_job_proto_init()
-	file_v1_queues_proto_msgTypes[15].OneofWrappers = []any{}
+	file_v1_queues_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_queues_proto_rawDesc), len(file_v1_queues_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -420,6 +420,102 @@ func (x *GetWorkflowResponse) GetWorkflow() *Workflow {
 	return nil
 }
 
+type DeleteWorkflowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteWorkflowRequest) Reset() {
+	*x = DeleteWorkflowRequest{}
+	mi := &file_v1_workflows_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteWorkflowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteWorkflowRequest) ProtoMessage() {}
+
+func (x *DeleteWorkflowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_workflows_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteWorkflowRequest.ProtoReflect.Descriptor instead.
+func (*DeleteWorkflowRequest) Descriptor() ([]byte, []int) {
+	return file_v1_workflows_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *DeleteWorkflowRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DeleteWorkflowRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type DeleteWorkflowResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteWorkflowResponse) Reset() {
+	*x = DeleteWorkflowResponse{}
+	mi := &file_v1_workflows_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteWorkflowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteWorkflowResponse) ProtoMessage() {}
+
+func (x *DeleteWorkflowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_workflows_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteWorkflowResponse.ProtoReflect.Descriptor instead.
+func (*DeleteWorkflowResponse) Descriptor() ([]byte, []int) {
+	return file_v1_workflows_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DeleteWorkflowResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 var File_v1_workflows_proto protoreflect.FileDescriptor
 
 const file_v1_workflows_proto_rawDesc = "" +
@@ -450,7 +546,12 @@ const file_v1_workflows_proto_rawDesc = "" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\"G\n" +
 	"\x13GetWorkflowResponse\x120\n" +
-	"\bworkflow\x18\x01 \x01(\v2\x14.fanfold.v1.WorkflowR\bworkflowB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\bworkflow\x18\x01 \x01(\v2\x14.fanfold.v1.WorkflowR\bworkflow\"I\n" +
+	"\x15DeleteWorkflowRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\".\n" +
+	"\x16DeleteWorkflowResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05indexB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_workflows_proto_rawDescOnce sync.Once
@@ -464,7 +565,7 @@ func file_v1_workflows_proto_rawDescGZIP() []byte {
 	return file_v1_workflows_proto_rawDescData
 }
 
-var file_v1_workflows_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_v1_workflows_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_v1_workflows_proto_goTypes = []any{
 	(*Workflow)(nil),                  // 0: fanfold.v1.Workflow
 	(*AnnounceWorkflowsRequest)(nil),  // 1: fanfold.v1.AnnounceWorkflowsRequest
@@ -473,21 +574,23 @@ var file_v1_workflows_proto_goTypes = []any{
 	(*ListWorkflowsResponse)(nil),     // 4: fanfold.v1.ListWorkflowsResponse
 	(*GetWorkflowRequest)(nil),        // 5: fanfold.v1.GetWorkflowRequest
 	(*GetWorkflowResponse)(nil),       // 6: fanfold.v1.GetWorkflowResponse
-	(*JobOptions)(nil),                // 7: fanfold.v1.JobOptions
-	(Consistency)(0),                  // 8: fanfold.v1.Consistency
+	(*DeleteWorkflowRequest)(nil),     // 7: fanfold.v1.DeleteWorkflowRequest
+	(*DeleteWorkflowResponse)(nil),    // 8: fanfold.v1.DeleteWorkflowResponse
+	(*JobOptions)(nil),                // 9: fanfold.v1.JobOptions
+	(Consistency)(0),                  // 10: fanfold.v1.Consistency
 }
 var file_v1_workflows_proto_depIdxs = []int32{
-	7, // 0: fanfold.v1.Workflow.options:type_name -> fanfold.v1.JobOptions
-	0, // 1: fanfold.v1.AnnounceWorkflowsRequest.workflows:type_name -> fanfold.v1.Workflow
-	8, // 2: fanfold.v1.ListWorkflowsRequest.consistency:type_name -> fanfold.v1.Consistency
-	0, // 3: fanfold.v1.ListWorkflowsResponse.workflows:type_name -> fanfold.v1.Workflow
-	8, // 4: fanfold.v1.GetWorkflowRequest.consistency:type_name -> fanfold.v1.Consistency
-	0, // 5: fanfold.v1.GetWorkflowResponse.workflow:type_name -> fanfold.v1.Workflow
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	9,  // 0: fanfold.v1.Workflow.options:type_name -> fanfold.v1.JobOptions
+	0,  // 1: fanfold.v1.AnnounceWorkflowsRequest.workflows:type_name -> fanfold.v1.Workflow
+	10, // 2: fanfold.v1.ListWorkflowsRequest.consistency:type_name -> fanfold.v1.Consistency
+	0,  // 3: fanfold.v1.ListWorkflowsResponse.workflows:type_name -> fanfold.v1.Workflow
+	10, // 4: fanfold.v1.GetWorkflowRequest.consistency:type_name -> fanfold.v1.Consistency
+	0,  // 5: fanfold.v1.GetWorkflowResponse.workflow:type_name -> fanfold.v1.Workflow
+	6,  // [6:6] is the sub-list for method output_type
+	6,  // [6:6] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_v1_workflows_proto_init() }
@@ -502,7 +605,7 @@ func file_v1_workflows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_workflows_proto_rawDesc), len(file_v1_workflows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/view"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -75,7 +76,7 @@ func ParseLimit(l *apiv1.Limit) (*fsmpb.Limit, error) {
 	}
 	kind, ok := fsmpb.LimitKind_value[kindPrefix+l.GetKind()]
 	if !ok || kind == 0 {
-		return nil, Invalid("a limit's kind must be RATE, WINDOW or CONCURRENCY, not %.32q", l.GetKind())
+		return nil, Invalid("a limit's kind must be RATE, WINDOW, CONCURRENCY or PAUSE, not %.32q", l.GetKind())
 	}
 	if err := CheckName(strings.ToLower(l.GetScope()), l.GetName()); err != nil {
 		return nil, err
@@ -93,6 +94,16 @@ func Limit(l *fsmpb.Limit) *apiv1.Limit {
 		PerPartition: l.GetPerPartition(),
 		Kind:         strings.TrimPrefix(l.GetKind().String(), kindPrefix), N: l.GetN(), PeriodMs: l.GetPeriodMs(), Burst: l.GetBurst(),
 	}
+}
+
+// LimitStatuses converts limits with their usage.
+func LimitStatuses(all []view.LimitView) (out []*apiv1.LimitStatus) {
+	for _, l := range all {
+		out = append(out, &apiv1.LimitStatus{
+			Limit: Limit(l.Limit), Held: l.Held, Partitions: l.Partitions, Full: l.Full, FreeMs: l.FreeMS,
+		})
+	}
+	return out
 }
 
 // Namespace converts the usage and quota of a namespace.

@@ -17,7 +17,7 @@ import (
 
 func workflowCmd(a *cli.App) *cobra.Command {
 	cmd := cli.Group("workflow", "List workflows, and manage their versions",
-		workflowListCmd(a), workflowShowCmd(a), workflowVersionsCmd(a), workflowRollCmd(a))
+		workflowListCmd(a), workflowShowCmd(a), workflowDeleteCmd(a), workflowVersionsCmd(a), workflowRollCmd(a))
 	cmd.Example = cli.Examples("fanfold workflow list", "fanfold workflow versions")
 	return cmd
 }

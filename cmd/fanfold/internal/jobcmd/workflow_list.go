@@ -85,3 +85,14 @@ func workflowShowCmd(a *cli.App) *cobra.Command {
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	return cmd
 }
+
+func workflowDeleteCmd(a *cli.App) *cobra.Command {
+	cmd := a.OnName("delete NAME", "Remove a workflow that no worker registers any more", cobra.NoFileCompletions,
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteWorkflow,
+				&apiv1.DeleteWorkflowRequest{Namespace: namespace, Name: name})
+			return a.Done(err, "workflow %s deleted", name)
+		})
+	cmd.Example = cli.Examples("fanfold workflow delete order")
+	return cmd
+}

@@ -2,6 +2,7 @@ package queuecmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 )
 
 func limitCmd(a *cli.App) *cobra.Command {
-	cmd := cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a),
+	cmd := cli.Group("limit", "Manage rate limits, concurrency limits and pauses of tasks", limitListCmd(a),
 		limitSetCmd(a), limitDeleteCmd(a))
 	cmd.Example = cli.Examples(
 		"fanfold limit set queue mail --rate 100/1m",
@@ -30,7 +31,7 @@ func limitListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
 		Use:         "list",
-		Short:       "List limits and their current usage",
+		Short:       "List limits with their current usage, and paused tasks",
 		Example:     cli.Examples("fanfold limit list"),
 		Annotations: cli.DashboardControl("page limits"),
 		Args:        cli.Args(cobra.NoArgs),
@@ -46,7 +47,7 @@ func limitListCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ON", "NAME", "LIMIT", "EACH", "HELD", "PARTITIONS", "STATE")
-				for _, s := range answer.GetLimits() {
+				for _, s := range slices.Concat(answer.GetLimits(), answer.GetPauses()) {
 					l, each, partitions := s.GetLimit(), "all", "-"
 					if l.GetPerPartition() {
 						each, partitions = "partition", fmt.Sprint(s.GetPartitions())
@@ -64,6 +65,11 @@ func limitListCmd(a *cli.App) *cobra.Command {
 func limitText(l *apiv1.Limit) string {
 	period := (time.Duration(l.GetPeriodMs()) * time.Millisecond).String()
 	switch l.GetKind() {
+	case "PAUSE":
+		if l.GetPerPartition() {
+			return "pause (reported by a handler)"
+		}
+		return "pause"
 	case "RATE":
 		return fmt.Sprintf("rate %d/%s burst %d", l.GetN(), period, l.GetBurst())
 	case "WINDOW":
@@ -81,6 +87,8 @@ func LimitState(s *apiv1.LimitStatus, now time.Time) string {
 		return "full"
 	case s.GetFreeMs() <= now.UnixMilli(): // it was full at the last log entry, and has had room since
 		return "open"
+	case s.GetLimit().GetKind() == "PAUSE":
+		return "paused for " + output.Duration(time.UnixMilli(s.GetFreeMs()).Sub(now))
 	}
 	return "full for " + output.Duration(time.UnixMilli(s.GetFreeMs()).Sub(now))
 }
@@ -89,6 +97,7 @@ func LimitState(s *apiv1.LimitStatus, now time.Time) string {
 type limitFlags struct {
 	namespace, rate, window string
 	concurrency, burst      uint64
+	pause                   time.Duration
 	perPartition            bool
 	kind                    string
 }
@@ -96,11 +105,12 @@ type limitFlags struct {
 func limitSetCmd(a *cli.App) *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use:   "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)",
-		Short: "Create or update a rate limit or concurrency limit",
+		Use:   "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N | --pause DURATION)",
+		Short: "Create or update a rate limit or concurrency limit, or pause a task",
 		Example: cli.Examples(
 			"fanfold limit set queue mail --rate 100/1m --burst 10",
 			"fanfold limit set task report.build --concurrency 2 --per-partition",
+			"fanfold limit set task mail.send --pause 2h",
 		),
 		Args: cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,6 +124,9 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 			}
 			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit,
 				&apiv1.SetLimitRequest{Limit: limit})
+			if f.pause != 0 {
+				return a.Done(err, "task %s is paused for %s", args[1], output.Duration(f.pause))
+			}
 			return a.Done(err, "limit on %s %s set to %s", args[0], args[1], limitText(limit))
 		},
 	}
@@ -122,8 +135,10 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 		"number of tasks that may start at once after an idle period, with --rate")
 	cmd.Flags().StringVar(&f.window, "window", "",
 		"sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
-	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`",
-		"maximum number of tasks running at once")
+	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0,
+		"to stop all tasks, use `fanfold queue pause`, or --pause for one task", "maximum number of tasks running at once")
+	userinput.PositiveDurationVar(cmd.Flags(), &f.pause, "pause", 0, "to lift a pause, use `fanfold limit delete`",
+		"start no task of this name for this long, up to 30d")
 	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false,
 		"apply the limit separately to each partition (fairness key)")
 	cli.NamespaceFlag(cmd, &f.namespace)
@@ -136,18 +151,21 @@ func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
 		return nil, err
 	}
 	given := 0
-	for _, on := range []bool{f.rate != "", f.window != "", f.concurrency != 0} {
+	for _, on := range []bool{f.rate != "", f.window != "", f.concurrency != 0, f.pause != 0} {
 		if on {
 			given++
 		}
 	}
 	if given != 1 {
-		return nil, exit.Usagef("exactly one of --rate, --window and --concurrency is required")
+		return nil, exit.Usagef("exactly one of --rate, --window, --concurrency and --pause is required")
 	}
 	switch {
 	case f.rate != "":
 		l.Kind, l.Burst = "RATE", f.burst
 		l.N, l.PeriodMs, err = cli.ParseRate("--rate", f.rate)
+	case f.pause != 0:
+		l.Kind = "PAUSE"
+		l.PeriodMs = userinput.Millis(f.pause)
 	case f.window != "":
 		l.Kind = "WINDOW"
 		l.N, l.PeriodMs, err = cli.ParseRate("--window", f.window)
@@ -170,10 +188,13 @@ func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
 func limitDeleteCmd(a *cli.App) *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use:     "delete (queue|task) NAME --kind (rate|window|concurrency)",
-		Short:   "Delete a limit",
-		Example: cli.Examples("fanfold limit delete queue mail --kind rate"),
-		Args:    cli.Args(cobra.ExactArgs(2)),
+		Use:   "delete (queue|task) NAME --kind (rate|window|concurrency|pause)",
+		Short: "Delete a limit, or lift the pauses of a task",
+		Example: cli.Examples(
+			"fanfold limit delete queue mail --kind rate",
+			"fanfold limit delete task mail.send --kind pause",
+		),
+		Args: cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "kind"); err != nil {
 				return err
@@ -191,8 +212,9 @@ func limitDeleteCmd(a *cli.App) *cobra.Command {
 			return a.Done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
 		},
 	}
-	cmd.Flags().StringVar(&f.kind, "kind", "", "kind of limit: rate, window or concurrency")
-	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "delete the per-partition limit")
+	cmd.Flags().StringVar(&f.kind, "kind", "", "kind of limit: rate, window, concurrency or pause")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false,
+		"delete the per-partition limit, or only the pauses that handlers reported")
 	cli.NamespaceFlag(cmd, &f.namespace)
 	return cmd
 }

@@ -18,7 +18,7 @@ import (
 func queueCmd(a *cli.App) *cobra.Command {
 	cmd := cli.Group("queue", "Inspect and manage queues", queueListCmd(a), queueShowCmd(a), queueSetCmd(a),
 		queuePauseCmd(a), queueResumeCmd(a),
-		queueDrainCmd(a), queueUndrainCmd(a), queuePurgeCmd(a))
+		queueDrainCmd(a), queueUndrainCmd(a), queuePurgeCmd(a), queueDeleteCmd(a))
 	cmd.Example = cli.Examples(
 		"fanfold queue list",
 		"fanfold queue pause mail",
@@ -159,6 +159,17 @@ func queueUndrainCmd(a *cli.App) *cobra.Command {
 			return a.Done(err, "queue %s accepts new jobs", name.GetQueue())
 		})
 	cmd.Example = cli.Examples("fanfold queue undrain mail")
+	return cmd
+}
+
+func queueDeleteCmd(a *cli.App) *cobra.Command {
+	cmd := onQueue(a, "delete", "Delete a queue that has no unfinished jobs, workers or limits",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteQueue,
+				&apiv1.DeleteQueueRequest{Name: name})
+			return a.Done(err, "queue %s deleted", name.GetQueue())
+		})
+	cmd.Example = cli.Examples("fanfold queue delete mail")
 	return cmd
 }
 

@@ -92,6 +92,8 @@ const (
 	FanfoldListWorkflowsProcedure = "/fanfold.v1.Fanfold/ListWorkflows"
 	// FanfoldGetWorkflowProcedure is the fully-qualified name of the Fanfold's GetWorkflow RPC.
 	FanfoldGetWorkflowProcedure = "/fanfold.v1.Fanfold/GetWorkflow"
+	// FanfoldDeleteWorkflowProcedure is the fully-qualified name of the Fanfold's DeleteWorkflow RPC.
+	FanfoldDeleteWorkflowProcedure = "/fanfold.v1.Fanfold/DeleteWorkflow"
 	// FanfoldListVersionsProcedure is the fully-qualified name of the Fanfold's ListVersions RPC.
 	FanfoldListVersionsProcedure = "/fanfold.v1.Fanfold/ListVersions"
 	// FanfoldSetMapProcedure is the fully-qualified name of the Fanfold's SetMap RPC.
@@ -149,6 +151,8 @@ const (
 	FanfoldUndrainQueueProcedure = "/fanfold.v1.Fanfold/UndrainQueue"
 	// FanfoldPurgeQueueProcedure is the fully-qualified name of the Fanfold's PurgeQueue RPC.
 	FanfoldPurgeQueueProcedure = "/fanfold.v1.Fanfold/PurgeQueue"
+	// FanfoldDeleteQueueProcedure is the fully-qualified name of the Fanfold's DeleteQueue RPC.
+	FanfoldDeleteQueueProcedure = "/fanfold.v1.Fanfold/DeleteQueue"
 	// FanfoldListLimitsProcedure is the fully-qualified name of the Fanfold's ListLimits RPC.
 	FanfoldListLimitsProcedure = "/fanfold.v1.Fanfold/ListLimits"
 	// FanfoldSetLimitProcedure is the fully-qualified name of the Fanfold's SetLimit RPC.
@@ -315,6 +319,8 @@ type FanfoldClient interface {
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
 	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
 	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
+	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
 	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
@@ -373,6 +379,8 @@ type FanfoldClient interface {
 	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
 	// PurgeQueue cancels the jobs that are currently waiting in a queue and have not started.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
+	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
+	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
 	ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error)
 	// SetLimit creates a rate or concurrency limit, or updates the limit with the same identity. It
 	// takes effect immediately.
@@ -637,6 +645,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
 			connect.WithClientOptions(opts...),
 		),
+		deleteWorkflow: connect.NewClient[v1.DeleteWorkflowRequest, v1.DeleteWorkflowResponse](
+			httpClient,
+			baseURL+FanfoldDeleteWorkflowProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("DeleteWorkflow")),
+			connect.WithClientOptions(opts...),
+		),
 		listVersions: connect.NewClient[v1.ListVersionsRequest, v1.ListVersionsResponse](
 			httpClient,
 			baseURL+FanfoldListVersionsProcedure,
@@ -803,6 +817,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldPurgeQueueProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("PurgeQueue")),
+			connect.WithClientOptions(opts...),
+		),
+		deleteQueue: connect.NewClient[v1.DeleteQueueRequest, v1.DeleteQueueResponse](
+			httpClient,
+			baseURL+FanfoldDeleteQueueProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("DeleteQueue")),
 			connect.WithClientOptions(opts...),
 		),
 		listLimits: connect.NewClient[v1.ListLimitsRequest, v1.ListLimitsResponse](
@@ -1142,6 +1162,7 @@ type fanfoldClient struct {
 	announceWorkflows  *connect.Client[v1.AnnounceWorkflowsRequest, v1.AnnounceWorkflowsResponse]
 	listWorkflows      *connect.Client[v1.ListWorkflowsRequest, v1.ListWorkflowsResponse]
 	getWorkflow        *connect.Client[v1.GetWorkflowRequest, v1.GetWorkflowResponse]
+	deleteWorkflow     *connect.Client[v1.DeleteWorkflowRequest, v1.DeleteWorkflowResponse]
 	listVersions       *connect.Client[v1.ListVersionsRequest, v1.ListVersionsResponse]
 	setMap             *connect.Client[v1.SetMapRequest, v1.SetMapResponse]
 	sendSignal         *connect.Client[v1.SendSignalRequest, v1.SendSignalResponse]
@@ -1170,6 +1191,7 @@ type fanfoldClient struct {
 	drainQueue         *connect.Client[v1.DrainQueueRequest, v1.DrainQueueResponse]
 	undrainQueue       *connect.Client[v1.UndrainQueueRequest, v1.UndrainQueueResponse]
 	purgeQueue         *connect.Client[v1.PurgeQueueRequest, v1.PurgeQueueResponse]
+	deleteQueue        *connect.Client[v1.DeleteQueueRequest, v1.DeleteQueueResponse]
 	listLimits         *connect.Client[v1.ListLimitsRequest, v1.ListLimitsResponse]
 	setLimit           *connect.Client[v1.SetLimitRequest, v1.SetLimitResponse]
 	deleteLimit        *connect.Client[v1.DeleteLimitRequest, v1.DeleteLimitResponse]
@@ -1353,6 +1375,11 @@ func (c *fanfoldClient) GetWorkflow(ctx context.Context, req *connect.Request[v1
 	return c.getWorkflow.CallUnary(ctx, req)
 }
 
+// DeleteWorkflow calls fanfold.v1.Fanfold.DeleteWorkflow.
+func (c *fanfoldClient) DeleteWorkflow(ctx context.Context, req *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error) {
+	return c.deleteWorkflow.CallUnary(ctx, req)
+}
+
 // ListVersions calls fanfold.v1.Fanfold.ListVersions.
 func (c *fanfoldClient) ListVersions(ctx context.Context, req *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error) {
 	return c.listVersions.CallUnary(ctx, req)
@@ -1491,6 +1518,11 @@ func (c *fanfoldClient) UndrainQueue(ctx context.Context, req *connect.Request[v
 // PurgeQueue calls fanfold.v1.Fanfold.PurgeQueue.
 func (c *fanfoldClient) PurgeQueue(ctx context.Context, req *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error) {
 	return c.purgeQueue.CallUnary(ctx, req)
+}
+
+// DeleteQueue calls fanfold.v1.Fanfold.DeleteQueue.
+func (c *fanfoldClient) DeleteQueue(ctx context.Context, req *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error) {
+	return c.deleteQueue.CallUnary(ctx, req)
 }
 
 // ListLimits calls fanfold.v1.Fanfold.ListLimits.
@@ -1809,6 +1841,8 @@ type FanfoldHandler interface {
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
 	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
 	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
+	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
 	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
@@ -1867,6 +1901,8 @@ type FanfoldHandler interface {
 	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
 	// PurgeQueue cancels the jobs that are currently waiting in a queue and have not started.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
+	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
+	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
 	ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error)
 	// SetLimit creates a rate or concurrency limit, or updates the limit with the same identity. It
 	// takes effect immediately.
@@ -2127,6 +2163,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldDeleteWorkflowHandler := connect.NewUnaryHandler(
+		FanfoldDeleteWorkflowProcedure,
+		svc.DeleteWorkflow,
+		connect.WithSchema(fanfoldMethods.ByName("DeleteWorkflow")),
+		connect.WithHandlerOptions(opts...),
+	)
 	fanfoldListVersionsHandler := connect.NewUnaryHandler(
 		FanfoldListVersionsProcedure,
 		svc.ListVersions,
@@ -2293,6 +2335,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldPurgeQueueProcedure,
 		svc.PurgeQueue,
 		connect.WithSchema(fanfoldMethods.ByName("PurgeQueue")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldDeleteQueueHandler := connect.NewUnaryHandler(
+		FanfoldDeleteQueueProcedure,
+		svc.DeleteQueue,
+		connect.WithSchema(fanfoldMethods.ByName("DeleteQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldListLimitsHandler := connect.NewUnaryHandler(
@@ -2655,6 +2703,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListWorkflowsHandler.ServeHTTP(w, r)
 		case FanfoldGetWorkflowProcedure:
 			fanfoldGetWorkflowHandler.ServeHTTP(w, r)
+		case FanfoldDeleteWorkflowProcedure:
+			fanfoldDeleteWorkflowHandler.ServeHTTP(w, r)
 		case FanfoldListVersionsProcedure:
 			fanfoldListVersionsHandler.ServeHTTP(w, r)
 		case FanfoldSetMapProcedure:
@@ -2711,6 +2761,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldUndrainQueueHandler.ServeHTTP(w, r)
 		case FanfoldPurgeQueueProcedure:
 			fanfoldPurgeQueueHandler.ServeHTTP(w, r)
+		case FanfoldDeleteQueueProcedure:
+			fanfoldDeleteQueueHandler.ServeHTTP(w, r)
 		case FanfoldListLimitsProcedure:
 			fanfoldListLimitsHandler.ServeHTTP(w, r)
 		case FanfoldSetLimitProcedure:
@@ -2926,6 +2978,10 @@ func (UnimplementedFanfoldHandler) GetWorkflow(context.Context, *connect.Request
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetWorkflow is not implemented"))
 }
 
+func (UnimplementedFanfoldHandler) DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteWorkflow is not implemented"))
+}
+
 func (UnimplementedFanfoldHandler) ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListVersions is not implemented"))
 }
@@ -3036,6 +3092,10 @@ func (UnimplementedFanfoldHandler) UndrainQueue(context.Context, *connect.Reques
 
 func (UnimplementedFanfoldHandler) PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeQueue is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteQueue is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error) {

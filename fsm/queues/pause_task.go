@@ -1,0 +1,58 @@
+package queues
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+)
+
+// isPause reports whether SetLimit or DeleteLimit is about the pauses of a task. Operators manage
+// them as a kind of limit, but they have no limit record, and end by themselves.
+func (t Tx) isPause(l *fsmpb.Limit) bool {
+	return l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE && t.Since(meta.VersionPauses)
+}
+
+// pauseTask stops the dispatch of a task in all queues for the limit's period, counted from now.
+func (t Tx) pauseTask(l *fsmpb.Limit) txn.Answer {
+	kind, r := t.taskOfPause(l)
+	switch {
+	case r != nil:
+		return txn.Answer{Refusal: r}
+	case l.PerPartition || l.N != 0 || l.Burst != 0:
+		return txn.Reject(refusal.CodeInvalid, "a pause applies to all partitions, and has only a duration")
+	case l.PeriodMs <= 0 || l.PeriodMs > LimitPeriodMax:
+		return txn.Reject(refusal.CodeInvalid, "a pause must last from 1 ms to 30 days")
+	}
+	t.M.PauseAll(kind, t.Now+l.PeriodMs)
+	return txn.Answer{}
+}
+
+// liftPauses ends the pauses of a task. PerPartition selects those that handlers have reported.
+func (t Tx) liftPauses(l *fsmpb.Limit) txn.Answer {
+	kind, r := t.taskOfPause(l)
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	lifted := t.M.LiftPauses(kind, l.PerPartition)
+	if lifted == 0 {
+		return txn.Reject(refusal.CodeNotFound, "task %q has no such pause: `fanfold limit list` lists them", l.Name)
+	}
+	t.Spend(lifted * txn.KeyCost)
+	return txn.Answer{}
+}
+
+// taskOfPause returns the ID of the task that a pause names. It rejects an unknown name, because
+// after a typo the operator would believe that a running task is stopped.
+func (t Tx) taskOfPause(l *fsmpb.Limit) (uint32, *refusal.Refusal) {
+	if l.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK {
+		return 0, refusal.New(refusal.CodeInvalid,
+			"a pause applies to a task: for a queue, use `fanfold queue pause` and `fanfold queue resume`")
+	}
+	kind, ok := t.M.Names.KindIDs[[2]string{l.Namespace, l.Name}]
+	if !ok {
+		return 0, refusal.New(refusal.CodeNotFound, "no job or worker has used a task %q in namespace %q",
+			refusal.Truncate(l.Name, 64), refusal.Truncate(l.Namespace, 64))
+	}
+	return kind, nil
+}
