@@ -126,14 +126,7 @@ var scenarios = withSamples(map[string]scenario{
 		_, grants := w.startedJobs()
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: grants[0].Session}}})
 	},
-	"announce_workflows": func(w *fixture) []*fsmpb.Command {
-		_, grants := w.startedJobs()
-		c := &fsmpb.AnnounceWorkflows{Session: grants[0].Session, Release: make([]byte, 16)}
-		for i := range scenarioJobs {
-			c.Workflows = append(c.Workflows, &fsmpb.Workflow{Name: fmt.Sprint(w.name("w"), 10_000+i)})
-		}
-		return one(&fsmpb.Command{Kind: &fsmpb.Command_AnnounceWorkflows{AnnounceWorkflows: c}})
-	},
+	"announce_workflows": func(w *fixture) []*fsmpb.Command { return one(w.announcement()) },
 	"purge_replies": func(w *fixture) []*fsmpb.Command {
 		w.all(each(w.listening(), func(id record.JobID) *fsmpb.Command {
 			c := fsmtest.Signal(id, "", "k", "2")
@@ -271,6 +264,20 @@ var scenarios = withSamples(map[string]scenario{
 		return []*fsmpb.Command{fsmtest.DrainQ(w.name("q")), fsmtest.UndrainQ(w.name("q"))}
 	},
 	"purge_queue": func(w *fixture) []*fsmpb.Command { w.jobs(nil); return one(fsmtest.PurgeQ(w.name("q"))) },
+	"delete_queue": func(w *fixture) []*fsmpb.Command {
+		w.all(each(w.jobs(nil), fsmtest.Cancel)...)
+		c := &fsmpb.DeleteQueue{Namespace: "default", Queue: w.name("q")}
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_DeleteQueue{DeleteQueue: c}})
+	},
+	"delete_workflow": func(w *fixture) []*fsmpb.Command {
+		announce := w.announcement()
+		release := announce.GetAnnounceWorkflows()
+		w.all(announce, drainWorker(release.Session))
+		return each(release.Workflows, func(retired *fsmpb.Workflow) *fsmpb.Command {
+			c := &fsmpb.DeleteWorkflow{Namespace: "default", Name: retired.Name}
+			return &fsmpb.Command{Kind: &fsmpb.Command_DeleteWorkflow{DeleteWorkflow: c}}
+		})
+	},
 	"set_limit": func(w *fixture) []*fsmpb.Command {
 		l := w.partitions()
 		l.N = 1_000_000
@@ -431,4 +438,14 @@ func withSamples(byKind map[string]scenario) map[string]scenario {
 		}
 	}
 	return byKind
+}
+
+// announcement returns the command with which a worker announces many workflows.
+func (w *fixture) announcement() *fsmpb.Command {
+	_, grants := w.startedJobs()
+	c := &fsmpb.AnnounceWorkflows{Session: grants[0].Session, Release: make([]byte, 16)}
+	for i := range scenarioJobs {
+		c.Workflows = append(c.Workflows, &fsmpb.Workflow{Name: fmt.Sprint(w.name("w"), 10_000+i)})
+	}
+	return &fsmpb.Command{Kind: &fsmpb.Command_AnnounceWorkflows{AnnounceWorkflows: c}}
 }

@@ -83,6 +83,12 @@ func TestGolden_Records(t *testing.T) {
 	early.EarlyEnd = job.EarlyEnd{Fatal: 3, Skipped: true}
 	family := job.Family{Retried: 300, Top: id}
 	past := []job.PastAttempt{{Step: 1, Shard: 300, Try: 2, Attempt: job.Attempt{Run: job.Run{Number: 2, Worker: "w"}, Fence: f, Why: job.EndTimeout}}}
+	routed := &dispatch.Kind{ID: 1, Routes: []dispatch.Route{
+		{Queue: 2, Lane: 1, Turn: 3, SucceededOn: 4, SucceededMS: 5},
+	}}
+	deleted := &dispatch.Queue{ID: 1, Deleted: true}
+	deferred := *tk
+	deferred.Placement = job.AwaitsWorker
 	golden.Test(t, []golden.Record{
 		{Name: "task", Encode: func() []byte { return job.EncodeTask(tk) }, Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: tk},
 		{Name: "job", Encode: j.Encode, Decode: func(b []byte) any { return job.DecodeJob(id, b) }, Want: j},
@@ -101,6 +107,12 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "partition", Encode: pt.Encode, Decode: func(b []byte) any { return dispatch.DecodePartition(78, b) }, Want: pt},
 		{Name: "kind", Encode: k.Encode, Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: k},
 		{Name: "kind (scoped defaults)", Encode: scoped.Encode, Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: &scoped},
+		{Name: "kind (routes)", Encode: routed.Encode,
+			Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: routed},
+		{Name: "queue (deleted)", Encode: deleted.Encode,
+			Decode: func(b []byte) any { return dispatch.DecodeQueue(1, b) }, Want: deleted},
+		{Name: "task (awaits a worker)", Encode: func() []byte { return job.EncodeTask(&deferred) },
+			Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: &deferred},
 		{Name: "session", Encode: s.Encode, Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(s.Encode())},
 		{Name: "session (prefetch)", Encode: ahead.Encode,
 			Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(ahead.Encode())},

@@ -9,7 +9,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -81,12 +83,32 @@ func TestRetry_AvoidsWorkersThatKeepFailing(t *testing.T) {
 	}
 }
 
-// besideABusyWorker returns a machine whose first session is idle, and whose second never finishes
-// its task.
-func besideABusyWorker(t *testing.T) *fsmtest.Harness {
+func TestRetry_LongTasksOutlastBadWorkers(t *testing.T) {
+	g := oneTask(t, "t", dag.Options{Retry: dag.Retry{MaxAttempts: 10, FirstMS: 50, FactorMilli: 1000}})
+	for workers, bad := range map[int]uint64{3: 1, 50: 5} {
+		h := atLatestVersion(t)
+		h.M.Opts.CheckInvariants = false
+		for i := range workers {
+			h.Apply(fsmtest.OpenWorker(fmt.Sprint("w", i), 8, "t"))
+		}
+		var cmds []*fsmpb.Command
+		for i := range 500 {
+			cmds = append(cmds, fsmtest.Submit(fmt.Sprint("j", i), g, `1`))
+		}
+		runWithBadWorkers(h, bad, 60_000, cmds...)
+		if s := h.M.State; s.Completions != 500 || s.Failures == 0 {
+			t.Errorf("%d bad workers of %d: %d successes, %d failures", bad, workers, s.Completions, s.Failures)
+		}
+	}
+}
+
+// besideABusyWorker returns a machine whose second session is idle, and whose first is full with
+// one task of the given name.
+func besideABusyWorker(t *testing.T, task string) (*fsmtest.Harness, txn.Grant) {
 	h := atLatestVersion(t)
-	h.Apply(fsmtest.OpenWorker("idle", 1, "t"), fsmtest.OpenWorker("busy", 1, "t", "long"), fsmtest.Submit("long", oneTask(t, "long", dag.Options{}), `1`))
-	return h
+	r := h.Apply(fsmtest.OpenWorker("busy", 1, "t", "long"), fsmtest.Submit("b", oneTask(t, task, dag.Options{}), `1`))
+	h.Apply(fsmtest.OpenWorker("idle", 1, "t"))
+	return h, r.Grants[0]
 }
 
 // failAll fails every attempt of a job, and returns them.
@@ -104,28 +126,28 @@ func failAll(t *testing.T, h *fsmtest.Harness, retry dag.Retry) (all []txn.Grant
 }
 
 func TestRetry_ATaskThatFailsEverywhereUsesUpItsAttempts(t *testing.T) {
-	h := besideABusyWorker(t)
+	h, _ := besideABusyWorker(t, "t")
 	began := h.Now
 	// It waits for the busy worker after the second failure for 1 s, after the third for 2 s, and so on.
 	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000}); len(all) != 10 || h.Now-began < 36_000 || h.Now-began > 90_000 {
 		t.Errorf("%d attempts took %d ms", len(all), h.Now-began)
 	}
 
-	h = besideABusyWorker(t)
+	h, _ = besideABusyWorker(t, "t")
 	began = h.Now
-	h.Apply(drainWorker(2))
+	h.Apply(drainWorker(1))
 	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000}); len(all) != 10 || h.Now-began > 1_000 {
 		t.Errorf("with no other worker to wait for, %d attempts took %d ms", len(all), h.Now-began)
 	}
 
-	h = besideABusyWorker(t)
+	h, _ = besideABusyWorker(t, "t")
 	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000, DeadlineMS: 300}); len(all) != 10 {
 		t.Errorf("the wait for another worker has left %d attempts before the deadline", len(all))
 	}
 }
 
 func TestRetry_OneSuccessClearsAWorker(t *testing.T) {
-	h := besideABusyWorker(t)
+	h, _ := besideABusyWorker(t, "t")
 	failing := func() (names []string) {
 		v := h.M.View()
 		defer v.Close()
@@ -146,4 +168,69 @@ func TestRetry_OneSuccessClearsAWorker(t *testing.T) {
 	if got := failing(); got != nil {
 		t.Errorf("after a success, the failing workers are %q", got)
 	}
+}
+
+// failTwice submits the job "j", fails two attempts, and returns the grants after the next backoff.
+func failTwice(t *testing.T, h *fsmtest.Harness) []txn.Grant {
+	quick := dag.Options{Retry: dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000}}
+	r := h.Apply(fsmtest.Submit("j", oneTask(t, "t", quick), `1`))
+	for range 2 {
+		h.Apply(fsmtest.Failure(r.Grants[0], "no mount", false))
+		h.Reopen()
+		h.Now++
+		r = h.Apply()
+	}
+	return r.Grants
+}
+
+func TestRetry_WaitsOnlyForAWorkerThatRunsItsTask(t *testing.T) {
+	for _, c := range []struct {
+		name, task string
+		doneMS     int64 // how long ago the busy worker completed the task and took another; 0: it has not
+		waits      bool
+	}{
+		{name: "runs another task", task: "long"},
+		{name: "runs the task", task: "t", waits: true},
+		{name: "has just completed it", task: "t", doneMS: 59_000, waits: true},
+		{name: "completed it a minute ago", task: "t", doneMS: 60_000},
+	} {
+		h, busy := besideABusyWorker(t, c.task)
+		if c.doneMS > 0 {
+			h.Apply(fsmtest.Complete(busy, `1`), fsmtest.Submit("long", oneTask(t, "long", dag.Options{}), `1`))
+			h.Now += c.doneMS
+		}
+		if waits := len(failTwice(t, h)) == 0; waits != c.waits {
+			t.Errorf("the other worker %s, and the retry waits: %v", c.name, waits)
+		}
+		h.CheckColdReplica()
+	}
+}
+
+func TestRetry_RetryNowEndsOneWait(t *testing.T) {
+	h, _ := besideABusyWorker(t, "t")
+	failTwice(t, h)
+	wantReason(t, h, "j", "waits for a busy worker that does not; end the wait with `fanfold job retry-now")
+	wantReason(t, h, "j", "no mount")
+	// The request lasts until there is a slot.
+	h.Apply(fsmtest.PauseQ("default"), fsmtest.RetryNow(fsmtest.JobID("j")))
+	h.Reopen()
+	r := h.Apply(fsmtest.ResumeQ("default"))
+	if len(r.Grants) != 1 {
+		t.Fatal("the retry still waits")
+	}
+	h.Apply(fsmtest.Failure(r.Grants[0], "no mount", false))
+	wantReason(t, h, "j", "attempt 3 of 10 failed")
+	h.Now++
+	wantGrantCount(t, h, 0)
+	h.CheckColdReplica()
+}
+
+func TestRetry_Version7WaitsForAnyWorker(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	h.Apply(kernel.FinishUpgrade(meta.Version7), fsmtest.OpenWorker("busy", 1, "t", "long"))
+	h.Apply(fsmtest.Submit("long", oneTask(t, "long", dag.Options{}), `1`), fsmtest.OpenWorker("idle", 1, "t"))
+	if len(failTwice(t, h)) > 0 {
+		t.Fatal("the retry does not wait")
+	}
+	wantGrantCount(t, h, 0, fsmtest.RetryNow(fsmtest.JobID("j")))
 }

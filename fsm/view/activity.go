@@ -109,6 +109,8 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 		a.Detail = fmt.Sprintf("backing off before attempt %d of %d", a.Attempt, a.MaxAttempts)
 		if group != nil {
 			a.Detail = fmt.Sprintf("step %s: %d backing off, %d done", s.Name, group.Retry, group.Ok)
+		} else if tk.Placement == job.AwaitsWorker {
+			a.Detail = awaitsWorkerText(a.Task)
 		} else if s.Function() {
 			if x := v.holdOf(j, i); x != nil {
 				a.Detail = holdText(x)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -15,6 +16,13 @@ func (x *explainer) retry(ref record.TaskRef, tk *job.Task) { x.add(x.retryReaso
 
 func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 	r := Reason{Why: WhyRetry, Text: "the task snoozed itself", UntilMS: x.v.State.Shown(tk.Due)}
+	if tk.Placement == job.AwaitsWorker {
+		r.Text = awaitsWorkerText(x.kindOf(ref)) + x.retryNowHint(meta.VersionTurns)
+		if last := x.lastError(ref); last != "" {
+			r.Text += "; last error" + last
+		}
+		return r
+	}
 	b := x.v.Disk.Get(record.KeyAttempt(ref, tk.Tries))
 	if b == nil {
 		return r
@@ -28,12 +36,16 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 	case job.EndWorkerLost:
 		r.Text = "its worker " + a.Worker + " was lost; waiting to run again"
 	case job.EndReleased:
-		r.Text = "the free workers keep failing this task; waiting for another"
+		r.Text = awaitsWorkerText(x.kindOf(ref))
 	default:
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry",
 			tk.Attempts, max(job.MaxAttempts(x.v.Disk, ref, x.sp.Step), uint32(tk.RaisedLimit)), a.Worker, x.lastError(ref))
 	}
 	return r
+}
+
+func awaitsWorkerText(task string) string {
+	return "the free workers keep failing task " + task + ", so the retry waits for a busy worker that does not"
 }
 
 // running explains a task that a worker holds.

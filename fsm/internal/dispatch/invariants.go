@@ -142,6 +142,23 @@ func (d *Dispatcher) CheckSessions(inRanges func(*Session) map[uint32]uint32, ba
 	return leases
 }
 
+// CheckRunning compares each kind's count of leases by worker with the stored leases.
+func (d *Dispatcher) CheckRunning(from storedState, bad func(string, ...any)) {
+	counted := make([]Kind, len(d.names.Kinds))
+	for k, v := range from.ScanTag(record.TagLease) {
+		id, _ := record.ParseLease(k)
+		if s := d.sessions[id]; s != nil {
+			l := DecodeLease(v)
+			counted[l.Kind].addRunning(s.Group(l.Queue), 1)
+		}
+	}
+	for _, k := range d.names.Kinds[1:] {
+		if want := counted[k.ID].running; !maps.Equal(k.running, want) {
+			bad("task %s has the leases %v, and says %v", k.Name, want, k.running)
+		}
+	}
+}
+
 // checkPoolHealth recounts the live and failing members of every pool.
 func (d *Dispatcher) checkPoolHealth(bad func(string, ...any)) {
 	counted := make(map[*pool.Pool[*SlotGroup]]pool.Health)

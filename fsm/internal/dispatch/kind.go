@@ -25,11 +25,15 @@ type Kind struct {
 	QueueScoped bool             // the queue in Defaults was declared by a scoped worker
 	Scoped      []ScopedDefaults // Invariant: no queue is in two of them
 
+	Routes []Route // oldest first; from VersionTurns on
+
 	// The remaining fields are not stored.
 
 	sessions uint64   // live sessions that offer it
 	limits   []*Limit // limits of scope TASK, by ID
 	queues   []uint32 // queues that have a class of this kind, ascending
+
+	running map[*SlotGroup]int // its leases, including revoked ones; never 0
 }
 
 // ScopedDefaults are the options that a scoped worker has declared. For steps in its queues, they
@@ -40,12 +44,12 @@ type ScopedDefaults struct {
 }
 
 func (k *Kind) Encode() []byte {
-	e := record.NewEncoder(40 + len(k.Name) + len(k.Types) + len(k.Home))
+	e := record.NewEncoder(40 + len(k.Name) + len(k.Types) + len(k.Home) + 16*len(k.Routes))
 	e.Str(k.Namespace)
 	e.Str(k.Name)
 	e.Str(k.Types)
 	e.Uint(k.LiveSteps)
-	extended := k.Home != "" || len(k.Scoped) > 0
+	extended := k.Home != "" || len(k.Scoped) > 0 || len(k.Routes) > 0
 	if k.Defaults != nil || extended {
 		e.Bytes(k.Defaults)
 	}
@@ -60,6 +64,9 @@ func (k *Kind) Encode() []byte {
 			}
 			e.Bytes(s.Options)
 		}
+	}
+	if len(k.Routes) > 0 {
+		encodeRoutes(&e, k.Routes)
 	}
 	return e
 }
@@ -81,9 +88,24 @@ func DecodeKind(id uint32, b []byte) *Kind {
 			k.Scoped = append(k.Scoped, s)
 		}
 	}
+	if len(d.B) > 0 {
+		k.Routes = decodeRoutes(d)
+	}
 	d.End()
 	return k
 }
 
 // SessionCount returns the number of live sessions that offer the kind.
 func (k *Kind) SessionCount() uint64 { return k.sessions }
+
+// addRunning changes the number of the kind's leases that a slot group holds.
+func (k *Kind) addRunning(g *SlotGroup, delta int) {
+	if k.running == nil {
+		k.running = make(map[*SlotGroup]int)
+	}
+	if n := k.running[g] + delta; n == 0 {
+		delete(k.running, g)
+	} else {
+		k.running[g] = n
+	}
+}

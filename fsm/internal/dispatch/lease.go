@@ -93,6 +93,7 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 	d.leaseCount++
 	start := d.latestStart(g)
 	d.useSlot(g)
+	d.names.Kinds[l.Kind].addRunning(g, 1)
 	q.Started++
 	q.grants++
 	d.names.TouchQueue(q)
@@ -124,7 +125,9 @@ func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 			delete(d.revoked, l.Ref.Job)
 		}
 	}
-	d.FreeSlot(s.Group(l.Queue))
+	g := s.Group(l.Queue)
+	d.FreeSlot(g)
+	d.names.Kinds[l.Kind].addRunning(g, -1)
 	q := d.names.Queues[l.Queue]
 	q.Started--
 	d.names.TouchQueue(q)
@@ -145,20 +148,23 @@ func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
 }
 
 // AddRangeLeases counts the n leases of a new range. Precondition: MayGrantRange.
-func (d *Dispatcher) AddRangeLeases(g *SlotGroup, n uint32) {
+func (d *Dispatcher) AddRangeLeases(g *SlotGroup, kind, n uint32) {
 	q := d.names.Queues[g.Queue]
 	d.leaseCount += int(n)
 	g.addUsed(int(n))
+	d.names.Kinds[kind].addRunning(g, int(n))
 	q.Started += uint64(n)
 	q.grants += uint64(n)
 	d.names.TouchQueue(q)
 }
 
 // RemoveRangeLeases is the inverse of AddRangeLeases, for a range that ends as a whole.
-func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, n uint32) {
+func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, kind, n uint32) {
 	q := d.names.Queues[queue]
 	d.leaseCount -= int(n)
-	s.Group(queue).addUsed(-int(n))
+	g := s.Group(queue)
+	g.addUsed(-int(n))
+	d.names.Kinds[kind].addRunning(g, -int(n))
 	q.Started -= uint64(n)
 	d.names.TouchQueue(q)
 	d.Look(q)

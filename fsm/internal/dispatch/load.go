@@ -92,6 +92,7 @@ func (d *Dispatcher) loadSessions(from storedState) {
 			d.revoked[l.Ref.Job]++
 		}
 		s.Group(l.Queue).addUsed(1)
+		d.names.Kinds[l.Kind].addRunning(s.Group(l.Queue), 1)
 		d.countLoadedLease(l)
 	}
 }

@@ -12,6 +12,9 @@ import (
 // every retry. Ejecting it would also eject healthy workers when a task fails everywhere. Instead,
 // retries prefer the worker with the fewest consecutive failures, and wait a while for a busy one
 // that has none. First attempts still go anywhere, which is how a repaired worker clears its record.
+//
+// A worker that never gets the task has no failures either, and may be busy for hours.
+// So a retry waits only for one that is running the task or has just completed it.
 
 const (
 	// maxRetryCandidates is how many free workers of a pool a retry considers.
@@ -19,6 +22,10 @@ const (
 	// A worker is avoided for a second per failure, up to maxAvoidSeconds. After that it gets a retry
 	// again, so that a task which fails everywhere uses up its attempts.
 	maxAvoidSeconds = 60
+	// recentSuccessMS is how long after a success a worker is worth waiting for.
+	recentSuccessMS = 60_000
+	// successStepMS is how often the time of a worker's repeated successes is stored.
+	successStepMS = 1000
 )
 
 // Failures describes a session's consecutive failed attempts of one kind of task.
@@ -54,8 +61,16 @@ func (d *Dispatcher) NoteFailure(s *Session, kind uint32) {
 	d.touchSession(s)
 }
 
-// NoteSuccess clears a session's failures of a kind.
-func (d *Dispatcher) NoteSuccess(s *Session, kind uint32) {
+// NoteSuccess clears a session's failures of a kind, and remembers that it has completed one.
+func (d *Dispatcher) NoteSuccess(s *Session, queue, kind uint32) {
+	if d.state.Version >= meta.VersionTurns {
+		r := d.names.ensureRoute(queue, kind)
+		if r.SucceededOn != s.ID || d.state.NowMS >= r.SucceededMS+successStepMS {
+			r.SucceededOn = s.ID
+			r.SucceededMS = d.state.NowMS
+			d.names.TouchKind(d.names.Kinds[kind])
+		}
+	}
 	if i, ok := s.findFailures(kind); ok {
 		s.Failures = slices.Delete(s.Failures, i, i+1)
 		s.countAsFailing(kind, -1)
@@ -92,10 +107,31 @@ func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup) (best *SlotGroup, 
 		}
 	}
 	f := search.best.Session.failuresOf(kind)
-	if f.Count > 0 && healthy && !search.incomplete && d.state.NowMS < f.LastMS+avoidMS(f.Count-1) {
+	avoided := f.Count > 0 && healthy && !search.incomplete && d.state.NowMS < f.LastMS+avoidMS(f.Count-1)
+	if avoided && (d.state.Version < meta.VersionTurns || d.runsElsewhere(from)) {
 		return search.best, avoidMS(f.Count)
 	}
 	return search.best, 0
+}
+
+// runsElsewhere reports whether a worker that could take a lane's tasks, and is not failing them,
+// is running one or has just completed one.
+func (d *Dispatcher) runsElsewhere(from *Lane) bool {
+	k := d.names.kindOfLane(from.kind)
+	healthy := func(s *Session) bool {
+		return s != nil && s.Live() && s.offersLane(from.kind) && s.failuresOf(k.ID).Count == 0
+	}
+	r := k.findRoute(from.queue, k.ID)
+	if r != nil && d.state.NowMS < r.SucceededMS+recentSuccessMS && healthy(d.sessions[r.SucceededOn]) {
+		return true
+	}
+	for g := range k.running { // Order-independent: tests whether any worker matches.
+		d.work.Visits++
+		if g.Queue == from.queue && healthy(g.Session) {
+			return true
+		}
+	}
+	return false
 }
 
 func avoidMS(failures uint64) int64 { return 1000 * int64(min(failures, maxAvoidSeconds)) }

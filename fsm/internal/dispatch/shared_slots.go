@@ -45,7 +45,7 @@ func (d *Dispatcher) matchShared() bool {
 			}
 			asked = g.rank()
 			d.granter.Grant(l, i, g)
-			if g.rank() == asked { // a retry has gone elsewhere, perhaps to a session that awaits its turn
+			if g.rank() == asked { // the task has gone elsewhere, perhaps to a session that awaits its turn
 				for _, other := range next {
 					waiting = append(waiting, other.pool)
 				}

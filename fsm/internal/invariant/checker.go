@@ -166,6 +166,7 @@ func (c *Checker) checkLeases() {
 			}
 		}
 	}
+	m.CheckRunning(m.Disk, c.Bad)
 	if inMemory := m.CheckSessions(m.RangeLeases, c.Bad); count != inMemory {
 		c.Bad("%d leases are stored and %d in memory", count, inMemory)
 	}

@@ -12,7 +12,8 @@ import (
 //
 // A field comment that starts with states says in which states the field is meaningful.
 type Task struct {
-	State record.TaskState
+	State     record.TaskState
+	Placement Placement // RETRY, PENDING
 	// RaisedLimit is the limit on attempts that its latest failure has asked for, or 0.
 	RaisedLimit  uint16
 	Dirty        bool
@@ -33,6 +34,15 @@ type Task struct {
 	Speculative  AttemptOwner // STARTED map item: a second attempt, whose fence stays until the next lease
 }
 
+// Placement says whether a retry waits for a better worker, from meta.VersionTurns on. It lasts
+// until the task's state changes.
+type Placement uint8
+
+const (
+	AwaitsWorker Placement = 1 // RETRY: its backoff is over, but the free workers keep failing it
+	Expedited    Placement = 2 // PENDING: retry-now has asked that it take any free worker
+)
+
 // SetState changes the task's state. It panics, naming both states, if record.LegalMove does not
 // allow the transition.
 func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
@@ -45,6 +55,7 @@ func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
 	if to != record.TaskPending {
 		t.Suspicion, t.Trial = 0, 0
 	}
+	t.Placement = 0
 	t.State = to
 	t.Dirty = true
 }
@@ -59,6 +70,7 @@ func (tk *Task) Abandon() {
 		tk.State = StateAfterJobEnd(tk.State, CauseFailed)
 	}
 	tk.Suspicion, tk.Trial = 0, 0
+	tk.Placement = 0
 	tk.Session, tk.Speculative.Session, tk.Part, tk.Due, tk.Dirty = 0, 0, 0, 0, true
 }
 
@@ -96,7 +108,7 @@ func TaskStateOf(b []byte) record.TaskState {
 
 func (t *Task) encode(e *record.Encoder) {
 	e.Byte(byte(t.State))
-	e.Uint(uint64(t.Attempts) | uint64(t.RaisedLimit)<<32)
+	e.Uint(uint64(t.Attempts) | uint64(t.RaisedLimit)<<32 | uint64(t.Placement)<<48)
 	e.Uint(uint64(t.Crashes) | uint64(t.Trial)<<16 | uint64(t.Suspicion)<<32) // crashes are at most dag.MaxAttempts
 	e.Uint(t.Session)
 	e.Fence(t.Fence)
@@ -116,6 +128,7 @@ func (t *Task) decode(d *record.Decoder) {
 	t.State = record.TaskState(d.Byte())
 	attempts := d.Uint()
 	t.Attempts, t.RaisedLimit = uint32(attempts), uint16(attempts>>32)
+	t.Placement = Placement(attempts >> 48)
 	crashes := d.Uint()
 	t.Crashes, t.Trial, t.Suspicion = uint32(uint16(crashes)), TrialGroup(crashes>>16), Suspicion(crashes>>32)
 	t.Session = d.Uint()

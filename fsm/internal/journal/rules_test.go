@@ -286,3 +286,22 @@ func TestHold_ANewWorkerIsOfferedEveryPage(t *testing.T) {
 		}
 	}
 }
+
+func TestResume_StaysOnItsWorkerWhileNewFunctionsTakeTurns(t *testing.T) {
+	b := newBench(t)
+	b.do(fsmtest.OpenWorker("second", 10, "f"), fsmtest.OpenWorker("third", 10, "f"))
+	for i, name := range []string{"a", "b", "c"} {
+		b.do(fsmtest.Submit(name, single(t, "f", true), "1"))
+		started := b.take("f")
+		call := records(recordOf(job.EntryCall, single(t, "t", false)))
+		call.Suspend = true
+		call.Await = []uint64{1}
+		b.do(started.write(call))
+		b.do(fsmtest.Complete(b.take("t").Grant, "1"))
+		resumed := b.take("f")
+		if want := uint64(i + 1); started.Session != want || resumed.Session != want {
+			t.Errorf("function %s starts on %d and resumes on %d, want %d", name, started.Session, resumed.Session, want)
+		}
+		b.do(fsmtest.Complete(resumed.Grant, "1"))
+	}
+}

@@ -178,7 +178,7 @@ func (a attempt) noteWriter(h *job.Journal, c *fsmpb.WriteJournal) {
 func (a attempt) progressed() {
 	tk, sp := a.task(), &a.j.Plan.Steps[a.ref.Step]
 	tk.Attempts, tk.Crashes = 0, 0
-	a.t.M.NoteSuccess(a.session, a.lease.Kind)
+	a.t.M.NoteSuccess(a.session, a.lease.Queue, a.lease.Kind)
 	if tk.FirstLeaseMS != 0 {
 		tk.FirstLeaseMS = a.t.Now
 	}

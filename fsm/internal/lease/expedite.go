@@ -9,7 +9,8 @@ import (
 
 // Expedite lifts the pauses that handlers have reported for the queued tasks of a job, and returns
 // how many of those they held back. The waiting items of a map count as one. An operator's pause
-// stays, or retrying many jobs would undo it by accident.
+// stays, or retrying many jobs would undo it by accident. The job's queued retries also stop
+// waiting for a better worker.
 func Expedite(t *txn.Tx, j *job.Job) uint32 {
 	if j.State != record.JobRunning || !t.Since(meta.VersionPauses) {
 		return 0
@@ -31,6 +32,9 @@ func Expedite(t *txn.Tx, j *job.Job) uint32 {
 		}
 	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) {
 		note(ref, tk.Part)
+		if tk.Attempts > 0 {
+			tk.Placement = job.Expedited
+		}
 		t.MarkTask(j, ref, tk)
 	})
 	for _, p := range held {

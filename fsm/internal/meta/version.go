@@ -113,6 +113,7 @@ const (
 	VersionMessages      = Version8 // the messages of functions have receipts and checksums, and wait at limits
 	VersionDirectSignals = Version8 // a signal for one job of a strict function stays with that job
 
+	VersionTurns       = Version8 // workers take turns, and a retry waits only for a worker that runs its task
 	VersionPauses      = Version8 // operators pause tasks, and lift the pauses that handlers report
 	VersionDeleteNames = Version8 // DeleteQueue and DeleteWorkflow
 

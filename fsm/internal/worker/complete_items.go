@@ -93,7 +93,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	j, n := t.Job(x.Ref.Job), uint32(x.Len())
 	t.M.RemoveRange(x)
 	s := x.Session
-	t.M.RemoveRangeLeases(s, x.Queue, n)
+	t.M.RemoveRangeLeases(s, x.Queue, x.Kind, n)
 	if x.Stored {
 		for i := range x.Cursors {
 			t.Del(record.KeyTask(x.RefOf(i)))
@@ -110,7 +110,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	}
 	t.Charge(j, uint64(size))
 	t.M.State.Completions += uint64(n)
-	t.M.NoteSuccess(s, x.Kind)
+	t.M.NoteSuccess(s, x.Queue, x.Kind)
 	t.MeterEnd(j, x.Ref, job.EndSuccess, x.GrantedMS, n)
 	t.MarkChanged(j)
 

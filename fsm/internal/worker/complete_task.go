@@ -55,7 +55,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	payload.Claim(t, v, j)
 	t.Charge(j, v.Size())
 	t.M.State.Completions++
-	t.M.NoteSuccess(s, l.Kind)
+	t.M.NoteSuccess(s, l.Queue, l.Kind)
 	t.MeterEnd(j, ref, job.EndSuccess, l.GrantedMS, 1)
 	t.MarkChanged(j)
 	if j.Plan.Steps[ref.Step].Plain() {

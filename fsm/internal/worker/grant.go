@@ -84,9 +84,11 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 			}
 		}
 		lease.AddPending(t, j, sp, -1)
+		g = t.M.TakeTurn(from, g, 0)
 	} else {
 		tk = t.Task(j, ref)
 		var waitMS int64
+		var placement job.Placement
 		if sp.Opts.Durable {
 			journal = job.ReadJournal(t, ref)
 		}
@@ -99,9 +101,19 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 			waitMS = waitForNewWorker(t, ref, journal, g.Session)
 		case tk.Attempts > 0:
 			g, waitMS = t.M.PlaceRetry(from, g)
+			if tk.Placement == job.Expedited {
+				waitMS = 0
+			} else if t.Since(meta.VersionTurns) {
+				placement = job.AwaitsWorker
+			}
+		case journal != nil:
+			g = t.M.TakeTurn(from, g, journal.Seen)
+		default:
+			g = t.M.TakeTurn(from, g, 0)
 		}
 		lease.DequeueTask(t, j, ref, tk)
 		if waitMS > 0 && deferRetry(t, j, ref, tk, waitMS) {
+			tk.Placement = placement
 			return
 		}
 	}
@@ -212,7 +224,7 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	t.MarkChanged(j)
 	t.M.Hooks.JobGranted(t, j)
 
-	t.M.AddRangeLeases(g, n)
+	t.M.AddRangeLeases(g, sp.Kind, n)
 	t.MeterStart(j, x.Ref, n)
 	t.M.State.Grants += uint64(n)
 	t.M.AddRange(x)

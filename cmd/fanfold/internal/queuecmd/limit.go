@@ -136,7 +136,8 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&f.window, "window", "",
 		"sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
 	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0,
-		"to stop all tasks, use `fanfold queue pause`, or --pause for one task", "maximum number of tasks running at once")
+		"to stop all tasks, use `fanfold queue pause`, or --pause for one task",
+		"maximum number of tasks running at once")
 	userinput.PositiveDurationVar(cmd.Flags(), &f.pause, "pause", 0, "to lift a pause, use `fanfold limit delete`",
 		"start no task of this name for this long, up to 30d")
 	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false,
