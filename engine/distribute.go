@@ -19,6 +19,12 @@ func (e *Engine) distribute(res *fsm.Result) {
 			s.mu.Unlock()
 		}
 	}
+	if res.Bulk {
+		select {
+		case e.bulks <- struct{}{}:
+		default:
+		}
+	}
 	if res.Webhooks {
 		select {
 		case e.webhooks <- struct{}{}:

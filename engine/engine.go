@@ -134,6 +134,7 @@ type Engine struct {
 	created     time.Time // origin of mono
 
 	webhooks chan struct{} // capacity 1: a delivery is due
+	bulks    chan struct{} // capacity 1: a bulk operation has started
 
 	// The fields below belong to Run's goroutine.
 	received  delivery
@@ -176,6 +177,7 @@ func New(cfg Config) (*Engine, error) {
 		doneC:       make(chan outcome, cfg.Depth+balancedDepth),
 		verifiedC:   make(chan error, 1),
 		webhooks:    make(chan struct{}, 1),
+		bulks:       make(chan struct{}, 1),
 		watched:     newRegistry(cfg.Watched),
 	}, nil
 }

@@ -104,6 +104,10 @@ func (e *Engine) StopRedrive(ctx context.Context, namespace string, id fsm.JobID
 	return a.Existing, index, err
 }
 
+// Bulks is signaled when a bulk operation has started. It must have only one reader: the goroutine
+// that advances them.
+func (e *Engine) Bulks() <-chan struct{} { return e.bulks }
+
 // DiscardJob deletes a job from the dead-letter queue.
 func (e *Engine) DiscardJob(ctx context.Context, job fsm.JobID, reason string) (index uint64, err error) {
 	_, index, err = e.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{

@@ -102,6 +102,23 @@ func (e *Engine) ReplayDelivery(ctx context.Context, c *fsmpb.ReplayDelivery) (r
 	return a.Count, index, err
 }
 
+// RetryDeliveriesNow ends the backoff of an endpoint's deliveries, and returns their number. It
+// takes several entries if there are many, and is safe to repeat after an error.
+func (e *Engine) RetryDeliveriesNow(
+	ctx context.Context, namespace, endpoint string,
+) (deliveries uint32, index uint64, err error) {
+	for after := uint64(0); ; {
+		c := &fsmpb.ReplayDelivery{Namespace: namespace, Endpoint: endpoint, InBackoffAfter: new(after)}
+		a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: c}})
+		deliveries += a.Count
+		after = a.Delivery.Seq
+		if err != nil || after == 0 {
+			return deliveries, index, err
+		}
+		ctx = By(ctx, nil) // one audit event for all batches
+	}
+}
+
 // Webhooks is signaled when a delivery is due or may be retried. It must have only one reader: the
 // sender of deliveries in this term.
 func (e *Engine) Webhooks() <-chan struct{} { return e.webhooks }

@@ -96,9 +96,10 @@ var commands = []command{
 	feature(deferrable, (*fsmpb.Command).GetTriggerSchedule, schedules.In, schedules.Tx.TriggerSchedule),
 	feature(deferrable, (*fsmpb.Command).GetBackfillSchedule, schedules.In, schedules.Tx.BackfillSchedule),
 
-	// The dead-letter queue.
+	// The dead-letter queue and bulk operations.
 	feature(inOrder, (*fsmpb.Command).GetStartRedrive, dead.In, dead.Tx.StartRedrive),
 	feature(inOrder, (*fsmpb.Command).GetStopRedrive, dead.In, dead.Tx.StopRedrive),
+	row(deferrable, (*fsmpb.Command).GetAdvanceBulk, advanceBulk).since(meta.VersionBulk),
 	feature(deferrable, (*fsmpb.Command).GetDiscardJob, dead.In, dead.Tx.DiscardJob),
 
 	// Batches.
@@ -143,6 +144,10 @@ func closeSession(t *kernel.Tx, c *fsmpb.CloseSession) txn.Answer {
 func drainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	catalog.Withdraw(t, c.Session)
 	return worker.DrainSession(t, c)
+}
+
+func advanceBulk(t *kernel.Tx, c *fsmpb.AdvanceBulk) txn.Answer {
+	return dead.In(t).AdvanceBulk(c, redriveWaits, journal.RetryJob)
 }
 
 func resumeQueue(t *kernel.Tx, c *fsmpb.ResumeQueue) txn.Answer {

@@ -25,7 +25,7 @@
 //	schedules  scheduled runs; cron parses their expressions
 //	unique     unique keys, throttling and debouncing
 //	batches    groups of jobs with callbacks
-//	dead       the dead-letter queue and redrives
+//	dead       the dead-letter queue, redrives and bulk operations
 //	signals    signals and approval links
 //	children   child jobs
 //	undo       compensation (sagas)

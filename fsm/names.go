@@ -67,6 +67,10 @@ type (
 	DeadView = dead.DeadView
 	// DeadToken is a position in the dead-letter queue, for paging.
 	DeadToken = dead.DeadToken
+	// BulkView is a bulk operation and its progress.
+	BulkView = dead.BulkView
+	// ErrorMessages counts the distinct messages of an error group.
+	ErrorMessages = job.ErrorMessages
 
 	// Packer compresses log entries before they are proposed.
 	Packer = entry.Packer
@@ -135,6 +139,8 @@ type (
 	ActivityView = view.ActivityView
 	// Summary holds the fields of a job that filters and counts need.
 	Summary = view.Summary
+	// Candidate is a job that a filter examines.
+	Candidate = view.Candidate
 	// StepActivity is an activity of a step.
 	StepActivity = view.Doing
 	// RetryView is a task in its retry backoff.
@@ -249,6 +255,8 @@ const (
 	// VersionMessages is the version from which the fields for the messages of functions may be
 	// proposed.
 	VersionMessages = meta.VersionMessages
+	// VersionBulk is the version from which bulk operations may be proposed.
+	VersionBulk = meta.VersionBulk
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

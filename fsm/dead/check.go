@@ -33,7 +33,7 @@ func (c Checker) Check() {
 	c.Index("dead job", record.TagDead, dead)
 	c.M.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		d := decodeRedrive(RedriveID(k[1:]), append([]byte(nil), b...))
-		if d.state == RedriveRunning {
+		if d.hasTimer() {
 			c.Timers[string(record.KeyTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)}))] = true
 		}
 		return true

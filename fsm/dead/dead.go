@@ -3,7 +3,7 @@
 //
 // View.Dead lists the jobs, and View.DeadGroups groups them by error. Tx.DiscardJob deletes one
 // job. Tx.StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
-// rate.
+// rate. A bulk operation is a redrive with any filter and action; see bulk.go.
 package dead
 
 import (

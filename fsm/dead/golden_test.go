@@ -20,10 +20,17 @@ func TestGolden_Records(t *testing.T) {
 	rd.raw, _ = proto.MarshalOptions{Deterministic: true}.Marshal(rd.start)
 	second := *rd
 	second.pass, second.secondMS, second.secondJob = passScheduled, 7, id
+	bulk := second
+	bulk.start = &fsmpb.StartRedrive{Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_CANCEL}}
+	bulk.raw, _ = proto.Marshal(bulk.start)
+	bulk.advances = 8
+	bulk.waiting = "w"
 	golden.Test(t, []golden.Record{
 		{Name: "dead job", Encode: dj.encode, Decode: func(b []byte) any { return decodeDead(dj.key(), b) }, Want: dj},
 		{Name: "redrive", Encode: rd.encode, Decode: func(b []byte) any { return string(decodeRedrive(rd.id, b).encode()) }, Want: string(rd.encode())},
 		{Name: "redrive (second pass)", Encode: second.encode,
 			Decode: func(b []byte) any { return string(decodeRedrive(rd.id, b).encode()) }, Want: string(second.encode())},
+		{Name: "bulk operation", Encode: bulk.encode,
+			Decode: func(b []byte) any { return string(decodeRedrive(rd.id, b).encode()) }, Want: string(bulk.encode())},
 	})
 }

@@ -48,7 +48,7 @@ type redrive struct {
 	state     RedriveState
 	startedMS int64
 	endedMS   int64
-	dueMS     int64 // while RUNNING: when the timer fires
+	dueMS     int64 // while RUNNING: when the timer fires, or a bulk operation may advance
 	// The cursor is the last entry of the dead-letter queue that was scanned.
 	cursorMS  int64
 	cursorJob record.JobID
@@ -61,6 +61,10 @@ type redrive struct {
 	pass      pass
 	secondMS  int64 // the cursor at which the second pass starts
 	secondJob record.JobID
+
+	// Only a bulk operation has these.
+	advances uint64 // AdvanceBulk commands that were applied
+	waiting  string // why it has stopped before a job
 }
 
 // pass says which jobs a redrive processes. The numbers are stored: never change or reuse one.
@@ -104,6 +108,10 @@ func (r *redrive) encode() []byte {
 	e.Uint(r.done)
 	e.Uint(r.refused)
 	e.Str(r.refusal)
+	if r.start.GetBulk() != nil {
+		e.Uint(r.advances)
+		e.Str(r.waiting)
+	}
 	if r.pass != passAll {
 		e.Byte(byte(r.pass))
 		e.Int(r.secondMS)
@@ -125,12 +133,28 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 	r.done = d.Uint()
 	r.refused = d.Uint()
 	r.refusal = d.Str()
+	if r.start.Bulk != nil {
+		r.advances = d.Uint()
+		r.waiting = d.Str()
+	}
 	if len(d.B) > 0 {
 		r.pass, r.secondMS = pass(d.Byte()), d.Int()
 		copy(r.secondJob[:], d.Raw(16))
 	}
 	d.End()
 	return r
+}
+
+func (r *redrive) hasTimer() bool { return r.state == RedriveRunning && r.start.Bulk == nil }
+
+// inOtherPass reports whether the current pass leaves a job out.
+func (r *redrive) inOtherPass(scheduled bool) bool {
+	return r.pass == passUnscheduled && scheduled || r.pass == passScheduled && !scheduled
+}
+
+func (r *redrive) reject(why string) {
+	r.refused++
+	r.refusal = refusal.Truncate(why, 255)
 }
 
 // pace returns how many jobs one firing processes, and the delay until the next firing.
@@ -147,6 +171,9 @@ func (r *redrive) pace() (jobs int, waitMS int64) {
 // already running).
 func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
 	id, r := checkRedrive(c)
+	if r == nil && c.Bulk != nil {
+		r = t.checkBulk(c)
+	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -166,6 +193,10 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	d := &redrive{id: id, raw: raw, start: c, state: RedriveRunning, startedMS: t.Now}
+	if c.Bulk != nil {
+		t.startBulk(d)
+		return txn.Answer{Job: record.JobID(id)}
+	}
 	due := t.Now
 	if c.TopLevel {
 		due++ // so that a job which it has retried cannot have ended at startedMS; see topLevel
@@ -176,16 +207,20 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
 
 func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *refusal.Refusal) {
 	id, ok := record.JobIDOf(c.Id)
+	maxJobs := uint32(redriveJobsMax)
+	if c.Bulk != nil {
+		maxJobs = maxBulkRate
+	}
 	switch {
 	case !ok:
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
 	case !refusal.ValidName(c.Namespace):
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
-	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS ||
+	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > maxJobs || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS ||
 		c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
 		return RedriveID{}, refusal.New(refusal.CodeInvalid,
 			"the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000",
-			redriveJobsMax, redriveIntervalMS)
+			maxJobs, redriveIntervalMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	case c.Discard && c.TopLevel:
@@ -243,7 +278,9 @@ func (t Tx) StopRedrive(c *fsmpb.StopRedrive) txn.Answer {
 	if d.state != RedriveRunning {
 		return txn.Answer{Job: id, Existing: true}
 	}
-	t.ClearTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: id})
+	if d.hasTimer() {
+		t.ClearTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: id})
+	}
 	t.endRedrive(d, RedriveStopped)
 	return txn.Answer{Job: id}
 }
@@ -252,6 +289,7 @@ func (t Tx) endRedrive(d *redrive, s RedriveState) {
 	d.state = s
 	d.endedMS = t.Now
 	d.dueMS = 0
+	d.waiting = ""
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
@@ -288,7 +326,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 			if d.start.TopLevel {
 				j = t.topLevel(d, j)
 			}
-			if j == nil || d.pass == passUnscheduled && scheduled || d.pass == passScheduled && !scheduled {
+			if j == nil || d.inOtherPass(scheduled) {
 				continue
 			}
 			if why := waits(t.Tx, j); why != "" {
@@ -316,8 +354,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 			a = manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: j.ID[:]})
 		}
 		if a.Refusal != nil {
-			d.refused++
-			d.refusal = refusal.Truncate(a.Refusal.Message, 255)
+			d.reject(a.Refusal.Message)
 			continue
 		}
 		d.done++

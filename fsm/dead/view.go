@@ -33,6 +33,7 @@ type DeadGroup struct {
 	FirstMS, LastMS   int64
 	Newest            DeadView
 	Workflows, Queues []string // at most 10 of each
+	Messages          job.ErrorMessages
 }
 
 // deadScan limits how many entries one call scans.
@@ -76,6 +77,7 @@ func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGr
 			}
 			g := &groups[i]
 			g.Jobs++
+			g.Messages.Add(e.errorType, e.message)
 			g.FirstMS = v.State.Shown(e.finishedMS)
 			g.Workflows, g.Queues = addName(g.Workflows, e.workflow), addName(g.Queues, e.queue)
 		}
@@ -181,16 +183,27 @@ type RedriveView struct {
 // Redrives lists the redrives of a namespace, oldest first. Of the finished ones, the cluster keeps
 // only the last 100.
 func (v View) Redrives(namespace string) (all []RedriveView, err error) {
+	err = v.eachRedrive(func(d *redrive) {
+		if d.start.Namespace == namespace && d.start.Bulk == nil {
+			all = append(all, v.redrive(d))
+		}
+	})
+	return all, err
+}
+
+func (v View) eachRedrive(f func(*redrive)) (err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
-		if d := decodeRedrive(RedriveID(k[1:]), bytes.Clone(b)); d.start.Namespace == namespace {
-			all = append(all, RedriveView{
-				ID: record.JobID(d.id), Start: d.start, State: d.state, StartedMS: v.State.Shown(d.startedMS),
-				EndedMS: v.State.Shown(d.endedMS),
-				Done:    d.done, Refused: d.refused, Refusal: d.refusal,
-			})
-		}
+		f(decodeRedrive(RedriveID(k[1:]), bytes.Clone(b)))
 		return true
 	})
-	return all, nil
+	return nil
+}
+
+func (v View) redrive(d *redrive) RedriveView {
+	return RedriveView{
+		ID: record.JobID(d.id), Start: d.start, State: d.state,
+		StartedMS: v.State.Shown(d.startedMS), EndedMS: v.State.Shown(d.endedMS),
+		Done: d.done, Refused: d.refused, Refusal: d.refusal,
+	}
 }

@@ -291,6 +291,70 @@ func (WebhookChange) EnumDescriptor() ([]byte, []int) {
 	return file_fsmpb_command_proto_rawDescGZIP(), []int{4}
 }
 
+type Bulk_Action int32
+
+const (
+	Bulk_UNSPECIFIED Bulk_Action = 0
+	Bulk_CANCEL      Bulk_Action = 1
+	Bulk_RETRY_NOW   Bulk_Action = 2
+	Bulk_RETRY       Bulk_Action = 3
+	Bulk_REWIND      Bulk_Action = 4
+	Bulk_PAUSE       Bulk_Action = 5
+	Bulk_RESUME      Bulk_Action = 6
+	Bulk_DELETE      Bulk_Action = 7
+)
+
+// Enum value maps for Bulk_Action.
+var (
+	Bulk_Action_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "CANCEL",
+		2: "RETRY_NOW",
+		3: "RETRY",
+		4: "REWIND",
+		5: "PAUSE",
+		6: "RESUME",
+		7: "DELETE",
+	}
+	Bulk_Action_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"CANCEL":      1,
+		"RETRY_NOW":   2,
+		"RETRY":       3,
+		"REWIND":      4,
+		"PAUSE":       5,
+		"RESUME":      6,
+		"DELETE":      7,
+	}
+)
+
+func (x Bulk_Action) Enum() *Bulk_Action {
+	p := new(Bulk_Action)
+	*p = x
+	return p
+}
+
+func (x Bulk_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Bulk_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_fsmpb_command_proto_enumTypes[5].Descriptor()
+}
+
+func (Bulk_Action) Type() protoreflect.EnumType {
+	return &file_fsmpb_command_proto_enumTypes[5]
+}
+
+func (x Bulk_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Bulk_Action.Descriptor instead.
+func (Bulk_Action) EnumDescriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{49, 0}
+}
+
 // Entry is the data of one Raft log entry, after one format byte (fsm.FormatEntry).
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -398,6 +462,7 @@ type Command struct {
 	//	*Command_StopRedrive
 	//	*Command_DiscardJob
 	//	*Command_TimeOutTask
+	//	*Command_AdvanceBulk
 	//	*Command_CreateBatch
 	//	*Command_CloseBatch
 	//	*Command_ReopenBatch
@@ -813,6 +878,15 @@ func (x *Command) GetTimeOutTask() *TimeOutTask {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_TimeOutTask); ok {
 			return x.TimeOutTask
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAdvanceBulk() *AdvanceBulk {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_AdvanceBulk); ok {
+			return x.AdvanceBulk
 		}
 	}
 	return nil
@@ -1281,6 +1355,10 @@ type Command_TimeOutTask struct {
 	TimeOutTask *TimeOutTask `protobuf:"bytes,38,opt,name=time_out_task,json=timeOutTask,proto3,oneof"` // the engine when an attempt misses its heartbeat
 }
 
+type Command_AdvanceBulk struct {
+	AdvanceBulk *AdvanceBulk `protobuf:"bytes,39,opt,name=advance_bulk,json=advanceBulk,proto3,oneof"` // the leader, with the next jobs of a bulk operation; since version 8
+}
+
 type Command_CreateBatch struct {
 	// Unique jobs and batches: 40-44.
 	CreateBatch *CreateBatch `protobuf:"bytes,40,opt,name=create_batch,json=createBatch,proto3,oneof"` // a client
@@ -1499,6 +1577,8 @@ func (*Command_StopRedrive) isCommand_Kind() {}
 func (*Command_DiscardJob) isCommand_Kind() {}
 
 func (*Command_TimeOutTask) isCommand_Kind() {}
+
+func (*Command_AdvanceBulk) isCommand_Kind() {}
 
 func (*Command_CreateBatch) isCommand_Kind() {}
 
@@ -5010,6 +5090,7 @@ type StartRedrive struct {
 	Discard       bool                   `protobuf:"varint,6,opt,name=discard,proto3" json:"discard,omitempty"`                   // remove them instead of running them again
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                      // for display, at most 1,024 bytes; required with discard
 	TopLevel      bool                   `protobuf:"varint,8,opt,name=top_level,json=topLevel,proto3" json:"top_level,omitempty"` // for a child job, retry its top-level job instead; from version 6
+	Bulk          *Bulk                  `protobuf:"bytes,9,opt,name=bulk,proto3" json:"bulk,omitempty"`                          // replaces filter, discard and top_level; from version 8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5100,6 +5181,236 @@ func (x *StartRedrive) GetTopLevel() bool {
 	return false
 }
 
+func (x *StartRedrive) GetBulk() *Bulk {
+	if x != nil {
+		return x.Bulk
+	}
+	return nil
+}
+
+// Bulk makes a redrive a bulk operation, whose jobs the leader selects.
+type Bulk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Action        Bulk_Action            `protobuf:"varint,1,opt,name=action,proto3,enum=fanfold.fsm.v1.Bulk_Action" json:"action,omitempty"`
+	Request       []byte                 `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`                    // the API's StartBulkRequest, which only the leader reads
+	CutoffMs      int64                  `protobuf:"varint,3,opt,name=cutoff_ms,json=cutoffMs,proto3" json:"cutoff_ms,omitempty"` // elapsed time after which no job counts; 0 = the operation's start
+	Resend        bool                   `protobuf:"varint,4,opt,name=resend,proto3" json:"resend,omitempty"`                     // REWIND: as in RetryJob
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bulk) Reset() {
+	*x = Bulk{}
+	mi := &file_fsmpb_command_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bulk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bulk) ProtoMessage() {}
+
+func (x *Bulk) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bulk.ProtoReflect.Descriptor instead.
+func (*Bulk) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *Bulk) GetAction() Bulk_Action {
+	if x != nil {
+		return x.Action
+	}
+	return Bulk_UNSPECIFIED
+}
+
+func (x *Bulk) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Bulk) GetCutoffMs() int64 {
+	if x != nil {
+		return x.CutoffMs
+	}
+	return 0
+}
+
+func (x *Bulk) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
+}
+
+// AdvanceBulk applies a bulk operation to the jobs that the leader has found after its cursor.
+type AdvanceBulk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Advances      uint64                 `protobuf:"varint,2,opt,name=advances,proto3" json:"advances,omitempty"` // how often the operation had advanced when the jobs were selected
+	Jobs          []*BulkJob             `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`          // by ascending ID
+	Scanned       []byte                 `protobuf:"bytes,4,opt,name=scanned,proto3" json:"scanned,omitempty"`    // the last job that the leader has examined; empty = all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdvanceBulk) Reset() {
+	*x = AdvanceBulk{}
+	mi := &file_fsmpb_command_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdvanceBulk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdvanceBulk) ProtoMessage() {}
+
+func (x *AdvanceBulk) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdvanceBulk.ProtoReflect.Descriptor instead.
+func (*AdvanceBulk) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *AdvanceBulk) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *AdvanceBulk) GetAdvances() uint64 {
+	if x != nil {
+		return x.Advances
+	}
+	return 0
+}
+
+func (x *AdvanceBulk) GetJobs() []*BulkJob {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *AdvanceBulk) GetScanned() []byte {
+	if x != nil {
+		return x.Scanned
+	}
+	return nil
+}
+
+// BulkJob is a selected job. It is skipped if it is no longer as the leader saw it.
+type BulkJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	State         uint32                 `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`
+	Step          uint32                 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`                            // the step for whose state the job was selected ...
+	StepState     uint32                 `protobuf:"varint,4,opt,name=step_state,json=stepState,proto3" json:"step_state,omitempty"` // ... and that state; 0 = there is no such step
+	From          *JournalCut            `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`                             // REWIND
+	Rejection     string                 `protobuf:"bytes,6,opt,name=rejection,proto3" json:"rejection,omitempty"`                   // if set, the job only counts as rejected for this reason
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BulkJob) Reset() {
+	*x = BulkJob{}
+	mi := &file_fsmpb_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BulkJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BulkJob) ProtoMessage() {}
+
+func (x *BulkJob) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BulkJob.ProtoReflect.Descriptor instead.
+func (*BulkJob) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *BulkJob) GetJob() []byte {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *BulkJob) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *BulkJob) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *BulkJob) GetStepState() uint32 {
+	if x != nil {
+		return x.StepState
+	}
+	return 0
+}
+
+func (x *BulkJob) GetFrom() *JournalCut {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *BulkJob) GetRejection() string {
+	if x != nil {
+		return x.Rejection
+	}
+	return ""
+}
+
 // DeadFilter selects dead jobs. Empty fields select all.
 type DeadFilter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5115,7 +5426,7 @@ type DeadFilter struct {
 
 func (x *DeadFilter) Reset() {
 	*x = DeadFilter{}
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5127,7 +5438,7 @@ func (x *DeadFilter) String() string {
 func (*DeadFilter) ProtoMessage() {}
 
 func (x *DeadFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5140,7 +5451,7 @@ func (x *DeadFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadFilter.ProtoReflect.Descriptor instead.
 func (*DeadFilter) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeadFilter) GetWorkflow() string {
@@ -5196,7 +5507,7 @@ type StopRedrive struct {
 
 func (x *StopRedrive) Reset() {
 	*x = StopRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5519,7 @@ func (x *StopRedrive) String() string {
 func (*StopRedrive) ProtoMessage() {}
 
 func (x *StopRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5532,7 @@ func (x *StopRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRedrive.ProtoReflect.Descriptor instead.
 func (*StopRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StopRedrive) GetId() []byte {
@@ -5249,7 +5560,7 @@ type DiscardJob struct {
 
 func (x *DiscardJob) Reset() {
 	*x = DiscardJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5572,7 @@ func (x *DiscardJob) String() string {
 func (*DiscardJob) ProtoMessage() {}
 
 func (x *DiscardJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5585,7 @@ func (x *DiscardJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardJob.ProtoReflect.Descriptor instead.
 func (*DiscardJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DiscardJob) GetJob() []byte {
@@ -5302,7 +5613,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5625,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5638,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PutChunk) GetBlob() []byte {
@@ -5365,7 +5676,7 @@ type HashState struct {
 
 func (x *HashState) Reset() {
 	*x = HashState{}
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5377,7 +5688,7 @@ func (x *HashState) String() string {
 func (*HashState) ProtoMessage() {}
 
 func (x *HashState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5390,7 +5701,7 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HashState) GetFrom() []byte {
@@ -5417,7 +5728,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5429,7 +5740,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5442,7 +5753,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InitCluster) GetId() []byte {
@@ -5463,7 +5774,7 @@ type FinishUpgrade struct {
 
 func (x *FinishUpgrade) Reset() {
 	*x = FinishUpgrade{}
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +5786,7 @@ func (x *FinishUpgrade) String() string {
 func (*FinishUpgrade) ProtoMessage() {}
 
 func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +5799,7 @@ func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgrade.ProtoReflect.Descriptor instead.
 func (*FinishUpgrade) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FinishUpgrade) GetVersion() uint32 {
@@ -5509,7 +5820,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5521,7 +5832,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5534,7 +5845,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -5564,7 +5875,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5576,7 +5887,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5589,7 +5900,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -5665,7 +5976,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5677,7 +5988,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5690,7 +6001,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -5760,7 +6071,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5772,7 +6083,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5785,7 +6096,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -5805,7 +6116,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5817,7 +6128,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5830,7 +6141,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -5857,7 +6168,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +6180,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +6193,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -5969,7 +6280,7 @@ type WriteJournal struct {
 
 func (x *WriteJournal) Reset() {
 	*x = WriteJournal{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +6292,7 @@ func (x *WriteJournal) String() string {
 func (*WriteJournal) ProtoMessage() {}
 
 func (x *WriteJournal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6305,7 @@ func (x *WriteJournal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteJournal.ProtoReflect.Descriptor instead.
 func (*WriteJournal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WriteJournal) GetSession() uint64 {
@@ -6142,7 +6453,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6465,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6478,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JournalRecord) GetKind() uint32 {
@@ -6301,7 +6612,7 @@ type JournalCut struct {
 
 func (x *JournalCut) Reset() {
 	*x = JournalCut{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6313,7 +6624,7 @@ func (x *JournalCut) String() string {
 func (*JournalCut) ProtoMessage() {}
 
 func (x *JournalCut) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6326,7 +6637,7 @@ func (x *JournalCut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCut.ProtoReflect.Descriptor instead.
 func (*JournalCut) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JournalCut) GetStep() string {
@@ -6360,7 +6671,7 @@ type JournalCase struct {
 
 func (x *JournalCase) Reset() {
 	*x = JournalCase{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6372,7 +6683,7 @@ func (x *JournalCase) String() string {
 func (*JournalCase) ProtoMessage() {}
 
 func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6385,7 +6696,7 @@ func (x *JournalCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
 func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JournalCase) GetEntry() uint64 {
@@ -6413,7 +6724,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6425,7 +6736,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6438,7 +6749,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -6467,7 +6778,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6479,7 +6790,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6492,7 +6803,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -6534,7 +6845,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6857,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6559,7 +6870,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -6598,7 +6909,7 @@ type WebhookName struct {
 
 func (x *WebhookName) Reset() {
 	*x = WebhookName{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6610,7 +6921,7 @@ func (x *WebhookName) String() string {
 func (*WebhookName) ProtoMessage() {}
 
 func (x *WebhookName) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6623,7 +6934,7 @@ func (x *WebhookName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookName.ProtoReflect.Descriptor instead.
 func (*WebhookName) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *WebhookName) GetNamespace() string {
@@ -6688,7 +6999,7 @@ type SetWebhook struct {
 
 func (x *SetWebhook) Reset() {
 	*x = SetWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6700,7 +7011,7 @@ func (x *SetWebhook) String() string {
 func (*SetWebhook) ProtoMessage() {}
 
 func (x *SetWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6713,7 +7024,7 @@ func (x *SetWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhook.ProtoReflect.Descriptor instead.
 func (*SetWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetWebhook) GetName() *WebhookName {
@@ -6772,7 +7083,7 @@ type WebhookSource struct {
 
 func (x *WebhookSource) Reset() {
 	*x = WebhookSource{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6784,7 +7095,7 @@ func (x *WebhookSource) String() string {
 func (*WebhookSource) ProtoMessage() {}
 
 func (x *WebhookSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6797,7 +7108,7 @@ func (x *WebhookSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookSource.ProtoReflect.Descriptor instead.
 func (*WebhookSource) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *WebhookSource) GetScheme() string {
@@ -6877,7 +7188,7 @@ type WebhookEndpoint struct {
 
 func (x *WebhookEndpoint) Reset() {
 	*x = WebhookEndpoint{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6889,7 +7200,7 @@ func (x *WebhookEndpoint) String() string {
 func (*WebhookEndpoint) ProtoMessage() {}
 
 func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6902,7 +7213,7 @@ func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookEndpoint.ProtoReflect.Descriptor instead.
 func (*WebhookEndpoint) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *WebhookEndpoint) GetUrl() string {
@@ -6950,7 +7261,7 @@ type ChangeWebhook struct {
 
 func (x *ChangeWebhook) Reset() {
 	*x = ChangeWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6962,7 +7273,7 @@ func (x *ChangeWebhook) String() string {
 func (*ChangeWebhook) ProtoMessage() {}
 
 func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6975,7 +7286,7 @@ func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeWebhook.ProtoReflect.Descriptor instead.
 func (*ChangeWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ChangeWebhook) GetName() *WebhookName {
@@ -7009,7 +7320,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7021,7 +7332,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7034,7 +7345,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -7097,7 +7408,7 @@ type DeliveryRef struct {
 
 func (x *DeliveryRef) Reset() {
 	*x = DeliveryRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7109,7 +7420,7 @@ func (x *DeliveryRef) String() string {
 func (*DeliveryRef) ProtoMessage() {}
 
 func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7122,7 +7433,7 @@ func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryRef.ProtoReflect.Descriptor instead.
 func (*DeliveryRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeliveryRef) GetEndpoint() uint64 {
@@ -7153,7 +7464,7 @@ type ReportDelivery struct {
 
 func (x *ReportDelivery) Reset() {
 	*x = ReportDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7476,7 @@ func (x *ReportDelivery) String() string {
 func (*ReportDelivery) ProtoMessage() {}
 
 func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7489,7 @@ func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportDelivery.ProtoReflect.Descriptor instead.
 func (*ReportDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReportDelivery) GetDelivery() *DeliveryRef {
@@ -7218,18 +7529,21 @@ func (x *ReportDelivery) GetRetryAfterMs() int64 {
 
 // ReplayDelivery repeats one delivery, or all failed deliveries of an endpoint, under the same IDs.
 type ReplayDelivery struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Endpoint      string                 `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // selects its failed deliveries, unless a delivery is named
-	Delivery      *DeliveryRef           `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"`
-	SinceMs       int64                  `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // with endpoint: only deliveries created at or after this time
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Endpoint  string                 `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // selects its failed deliveries, unless a delivery is named
+	Delivery  *DeliveryRef           `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	SinceMs   int64                  `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // with endpoint: only deliveries created at or after this time
+	// With endpoint: select the deliveries in backoff instead, after this sequence number. From
+	// version 8.
+	InBackoffAfter *uint64 `protobuf:"varint,5,opt,name=in_backoff_after,json=inBackoffAfter,proto3,oneof" json:"in_backoff_after,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReplayDelivery) Reset() {
 	*x = ReplayDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7241,7 +7555,7 @@ func (x *ReplayDelivery) String() string {
 func (*ReplayDelivery) ProtoMessage() {}
 
 func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7254,7 +7568,7 @@ func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDelivery.ProtoReflect.Descriptor instead.
 func (*ReplayDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReplayDelivery) GetNamespace() string {
@@ -7285,6 +7599,13 @@ func (x *ReplayDelivery) GetSinceMs() int64 {
 	return 0
 }
 
+func (x *ReplayDelivery) GetInBackoffAfter() uint64 {
+	if x != nil && x.InBackoffAfter != nil {
+		return *x.InBackoffAfter
+	}
+	return 0
+}
+
 // PauseQueue stops dispatch from a queue until ResumeQueue. Running tasks continue.
 type PauseQueue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7296,7 +7617,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7308,7 +7629,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7321,7 +7642,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -7348,7 +7669,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7360,7 +7681,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7373,7 +7694,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -7401,7 +7722,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7413,7 +7734,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7426,7 +7747,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -7453,7 +7774,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7465,7 +7786,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7478,7 +7799,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -7506,7 +7827,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7518,7 +7839,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7531,7 +7852,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -7559,7 +7880,7 @@ type DeleteQueue struct {
 
 func (x *DeleteQueue) Reset() {
 	*x = DeleteQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7571,7 +7892,7 @@ func (x *DeleteQueue) String() string {
 func (*DeleteQueue) ProtoMessage() {}
 
 func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7584,7 +7905,7 @@ func (x *DeleteQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueue.ProtoReflect.Descriptor instead.
 func (*DeleteQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DeleteQueue) GetNamespace() string {
@@ -7612,7 +7933,7 @@ type DeleteWorkflow struct {
 
 func (x *DeleteWorkflow) Reset() {
 	*x = DeleteWorkflow{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7624,7 +7945,7 @@ func (x *DeleteWorkflow) String() string {
 func (*DeleteWorkflow) ProtoMessage() {}
 
 func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7637,7 +7958,7 @@ func (x *DeleteWorkflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteWorkflow.ProtoReflect.Descriptor instead.
 func (*DeleteWorkflow) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *DeleteWorkflow) GetNamespace() string {
@@ -7664,7 +7985,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +7997,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +8010,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7710,7 +8031,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7722,7 +8043,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7735,7 +8056,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7765,7 +8086,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7777,7 +8098,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7790,7 +8111,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -7839,7 +8160,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7851,7 +8172,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7864,7 +8185,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -7977,7 +8298,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7989,7 +8310,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8002,7 +8323,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -8079,7 +8400,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8412,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[90]
+	mi := &file_fsmpb_command_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8425,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Choice) GetLabel() string {
@@ -8133,7 +8454,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8145,7 +8466,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[91]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8158,7 +8479,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{91}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8198,7 +8519,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8210,7 +8531,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[92]
+	mi := &file_fsmpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8223,7 +8544,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{92}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetToken) GetName() string {
@@ -8285,7 +8606,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8297,7 +8618,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8310,7 +8631,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8331,7 +8652,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[94]
+	mi := &file_fsmpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8343,7 +8664,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[94]
+	mi := &file_fsmpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8356,7 +8677,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -8381,7 +8702,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xc1$\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\x83%\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -8430,6 +8751,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\vdiscard_job\x18% \x01(\v2\x1a.fanfold.fsm.v1.DiscardJobH\x00R\n" +
 	"discardJob\x12A\n" +
 	"\rtime_out_task\x18& \x01(\v2\x1b.fanfold.fsm.v1.TimeOutTaskH\x00R\vtimeOutTask\x12@\n" +
+	"\fadvance_bulk\x18' \x01(\v2\x1b.fanfold.fsm.v1.AdvanceBulkH\x00R\vadvanceBulk\x12@\n" +
 	"\fcreate_batch\x18( \x01(\v2\x1b.fanfold.fsm.v1.CreateBatchH\x00R\vcreateBatch\x12=\n" +
 	"\vclose_batch\x18) \x01(\v2\x1a.fanfold.fsm.v1.CloseBatchH\x00R\n" +
 	"closeBatch\x12@\n" +
@@ -8767,7 +9089,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\vTimeOutTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
-	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\xf0\x01\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\x9a\x02\n" +
 	"\fStartRedrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
@@ -8776,7 +9098,39 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tperiod_ms\x18\x05 \x01(\x03R\bperiodMs\x12\x18\n" +
 	"\adiscard\x18\x06 \x01(\bR\adiscard\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
-	"\ttop_level\x18\b \x01(\bR\btopLevel\"\xb5\x01\n" +
+	"\ttop_level\x18\b \x01(\bR\btopLevel\x12(\n" +
+	"\x04bulk\x18\t \x01(\v2\x14.fanfold.fsm.v1.BulkR\x04bulk\"\xfa\x01\n" +
+	"\x04Bulk\x123\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x1b.fanfold.fsm.v1.Bulk.ActionR\x06action\x12\x18\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\x12\x1b\n" +
+	"\tcutoff_ms\x18\x03 \x01(\x03R\bcutoffMs\x12\x16\n" +
+	"\x06resend\x18\x04 \x01(\bR\x06resend\"n\n" +
+	"\x06Action\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\n" +
+	"\n" +
+	"\x06CANCEL\x10\x01\x12\r\n" +
+	"\tRETRY_NOW\x10\x02\x12\t\n" +
+	"\x05RETRY\x10\x03\x12\n" +
+	"\n" +
+	"\x06REWIND\x10\x04\x12\t\n" +
+	"\x05PAUSE\x10\x05\x12\n" +
+	"\n" +
+	"\x06RESUME\x10\x06\x12\n" +
+	"\n" +
+	"\x06DELETE\x10\a\"\x80\x01\n" +
+	"\vAdvanceBulk\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1a\n" +
+	"\badvances\x18\x02 \x01(\x04R\badvances\x12+\n" +
+	"\x04jobs\x18\x03 \x03(\v2\x17.fanfold.fsm.v1.BulkJobR\x04jobs\x12\x18\n" +
+	"\ascanned\x18\x04 \x01(\fR\ascanned\"\xb2\x01\n" +
+	"\aBulkJob\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\x12\x12\n" +
+	"\x04step\x18\x03 \x01(\rR\x04step\x12\x1d\n" +
+	"\n" +
+	"step_state\x18\x04 \x01(\rR\tstepState\x12.\n" +
+	"\x04from\x18\x05 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\x12\x1c\n" +
+	"\trejection\x18\x06 \x01(\tR\trejection\"\xb5\x01\n" +
 	"\n" +
 	"DeadFilter\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x14\n" +
@@ -8953,12 +9307,14 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06status\x18\x03 \x01(\rR\x06status\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12$\n" +
-	"\x0eretry_after_ms\x18\x05 \x01(\x03R\fretryAfterMs\"\x9e\x01\n" +
+	"\x0eretry_after_ms\x18\x05 \x01(\x03R\fretryAfterMs\"\xe2\x01\n" +
 	"\x0eReplayDelivery\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x127\n" +
 	"\bdelivery\x18\x03 \x01(\v2\x1b.fanfold.fsm.v1.DeliveryRefR\bdelivery\x12\x19\n" +
-	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\"@\n" +
+	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12-\n" +
+	"\x10in_backoff_after\x18\x05 \x01(\x04H\x00R\x0einBackoffAfter\x88\x01\x01B\x13\n" +
+	"\x11_in_backoff_after\"@\n" +
 	"\n" +
 	"PauseQueue\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
@@ -9082,276 +9438,285 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 	return file_fsmpb_command_proto_rawDescData
 }
 
-var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
 	(LimitScope)(0),           // 2: fanfold.fsm.v1.LimitScope
 	(LimitKind)(0),            // 3: fanfold.fsm.v1.LimitKind
 	(WebhookChange)(0),        // 4: fanfold.fsm.v1.WebhookChange
-	(*Entry)(nil),             // 5: fanfold.fsm.v1.Entry
-	(*Command)(nil),           // 6: fanfold.fsm.v1.Command
-	(*Deed)(nil),              // 7: fanfold.fsm.v1.Deed
-	(*SetNamespace)(nil),      // 8: fanfold.fsm.v1.SetNamespace
-	(*Rate)(nil),              // 9: fanfold.fsm.v1.Rate
-	(*DeleteNamespace)(nil),   // 10: fanfold.fsm.v1.DeleteNamespace
-	(*PurgeReplies)(nil),      // 11: fanfold.fsm.v1.PurgeReplies
-	(*Note)(nil),              // 12: fanfold.fsm.v1.Note
-	(*Value)(nil),             // 13: fanfold.fsm.v1.Value
-	(*Blob)(nil),              // 14: fanfold.fsm.v1.Blob
-	(*SubmitJob)(nil),         // 15: fanfold.fsm.v1.SubmitJob
-	(*JobOptions)(nil),        // 16: fanfold.fsm.v1.JobOptions
-	(*SetSchedule)(nil),       // 17: fanfold.fsm.v1.SetSchedule
-	(*SetZones)(nil),          // 18: fanfold.fsm.v1.SetZones
-	(*ZoneRules)(nil),         // 19: fanfold.fsm.v1.ZoneRules
-	(*DeleteSchedule)(nil),    // 20: fanfold.fsm.v1.DeleteSchedule
-	(*PauseSchedule)(nil),     // 21: fanfold.fsm.v1.PauseSchedule
-	(*TriggerSchedule)(nil),   // 22: fanfold.fsm.v1.TriggerSchedule
-	(*BackfillSchedule)(nil),  // 23: fanfold.fsm.v1.BackfillSchedule
-	(*CancelJob)(nil),         // 24: fanfold.fsm.v1.CancelJob
-	(*RetryJob)(nil),          // 25: fanfold.fsm.v1.RetryJob
-	(*PurgeJob)(nil),          // 26: fanfold.fsm.v1.PurgeJob
-	(*StartJob)(nil),          // 27: fanfold.fsm.v1.StartJob
-	(*PauseJob)(nil),          // 28: fanfold.fsm.v1.PauseJob
-	(*BindJob)(nil),           // 29: fanfold.fsm.v1.BindJob
-	(*TellJob)(nil),           // 30: fanfold.fsm.v1.TellJob
-	(*ChangeInput)(nil),       // 31: fanfold.fsm.v1.ChangeInput
-	(*SetMap)(nil),            // 32: fanfold.fsm.v1.SetMap
-	(*OpenSession)(nil),       // 33: fanfold.fsm.v1.OpenSession
-	(*Announce)(nil),          // 34: fanfold.fsm.v1.Announce
-	(*TaskDefaults)(nil),      // 35: fanfold.fsm.v1.TaskDefaults
-	(*QueueSlots)(nil),        // 36: fanfold.fsm.v1.QueueSlots
-	(*TaskKind)(nil),          // 37: fanfold.fsm.v1.TaskKind
-	(*CloseSession)(nil),      // 38: fanfold.fsm.v1.CloseSession
-	(*DrainSession)(nil),      // 39: fanfold.fsm.v1.DrainSession
-	(*SetPrefetch)(nil),       // 40: fanfold.fsm.v1.SetPrefetch
-	(*BegunStep)(nil),         // 41: fanfold.fsm.v1.BegunStep
-	(*SetConnected)(nil),      // 42: fanfold.fsm.v1.SetConnected
-	(*DetachSessions)(nil),    // 43: fanfold.fsm.v1.DetachSessions
-	(*Fence)(nil),             // 44: fanfold.fsm.v1.Fence
-	(*TaskRef)(nil),           // 45: fanfold.fsm.v1.TaskRef
-	(*CompleteTask)(nil),      // 46: fanfold.fsm.v1.CompleteTask
-	(*Reply)(nil),             // 47: fanfold.fsm.v1.Reply
-	(*CompleteItems)(nil),     // 48: fanfold.fsm.v1.CompleteItems
-	(*FailTask)(nil),          // 49: fanfold.fsm.v1.FailTask
-	(*Error)(nil),             // 50: fanfold.fsm.v1.Error
-	(*ReleaseTask)(nil),       // 51: fanfold.fsm.v1.ReleaseTask
-	(*TimeOutTask)(nil),       // 52: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),      // 53: fanfold.fsm.v1.StartRedrive
-	(*DeadFilter)(nil),        // 54: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),       // 55: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),        // 56: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),          // 57: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),         // 58: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),       // 59: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),     // 60: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),      // 61: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),          // 62: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),             // 63: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),          // 64: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),       // 65: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),          // 66: fanfold.fsm.v1.SaveTask
-	(*WriteJournal)(nil),      // 67: fanfold.fsm.v1.WriteJournal
-	(*JournalRecord)(nil),     // 68: fanfold.fsm.v1.JournalRecord
-	(*JournalCut)(nil),        // 69: fanfold.fsm.v1.JournalCut
-	(*JournalCase)(nil),       // 70: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),           // 71: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),         // 72: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),           // 73: fanfold.fsm.v1.LogLine
-	(*WebhookName)(nil),       // 74: fanfold.fsm.v1.WebhookName
-	(*SetWebhook)(nil),        // 75: fanfold.fsm.v1.SetWebhook
-	(*WebhookSource)(nil),     // 76: fanfold.fsm.v1.WebhookSource
-	(*WebhookEndpoint)(nil),   // 77: fanfold.fsm.v1.WebhookEndpoint
-	(*ChangeWebhook)(nil),     // 78: fanfold.fsm.v1.ChangeWebhook
-	(*ReceiveWebhook)(nil),    // 79: fanfold.fsm.v1.ReceiveWebhook
-	(*DeliveryRef)(nil),       // 80: fanfold.fsm.v1.DeliveryRef
-	(*ReportDelivery)(nil),    // 81: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),    // 82: fanfold.fsm.v1.ReplayDelivery
-	(*PauseQueue)(nil),        // 83: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),       // 84: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),        // 85: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),      // 86: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),        // 87: fanfold.fsm.v1.PurgeQueue
-	(*DeleteQueue)(nil),       // 88: fanfold.fsm.v1.DeleteQueue
-	(*DeleteWorkflow)(nil),    // 89: fanfold.fsm.v1.DeleteWorkflow
-	(*SetBudget)(nil),         // 90: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),            // 91: fanfold.fsm.v1.Budget
-	(*Retention)(nil),         // 92: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),        // 93: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),        // 94: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),            // 95: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 96: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 97: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 98: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 99: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 100: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 101: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 102: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 103: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 104: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 105: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 106: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 107: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 108: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 109: fanfold.fsm.v1.PurgeBatch
-	(*AnnounceWorkflows)(nil), // 110: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 111: fanfold.fsm.v1.Unique
+	(Bulk_Action)(0),          // 5: fanfold.fsm.v1.Bulk.Action
+	(*Entry)(nil),             // 6: fanfold.fsm.v1.Entry
+	(*Command)(nil),           // 7: fanfold.fsm.v1.Command
+	(*Deed)(nil),              // 8: fanfold.fsm.v1.Deed
+	(*SetNamespace)(nil),      // 9: fanfold.fsm.v1.SetNamespace
+	(*Rate)(nil),              // 10: fanfold.fsm.v1.Rate
+	(*DeleteNamespace)(nil),   // 11: fanfold.fsm.v1.DeleteNamespace
+	(*PurgeReplies)(nil),      // 12: fanfold.fsm.v1.PurgeReplies
+	(*Note)(nil),              // 13: fanfold.fsm.v1.Note
+	(*Value)(nil),             // 14: fanfold.fsm.v1.Value
+	(*Blob)(nil),              // 15: fanfold.fsm.v1.Blob
+	(*SubmitJob)(nil),         // 16: fanfold.fsm.v1.SubmitJob
+	(*JobOptions)(nil),        // 17: fanfold.fsm.v1.JobOptions
+	(*SetSchedule)(nil),       // 18: fanfold.fsm.v1.SetSchedule
+	(*SetZones)(nil),          // 19: fanfold.fsm.v1.SetZones
+	(*ZoneRules)(nil),         // 20: fanfold.fsm.v1.ZoneRules
+	(*DeleteSchedule)(nil),    // 21: fanfold.fsm.v1.DeleteSchedule
+	(*PauseSchedule)(nil),     // 22: fanfold.fsm.v1.PauseSchedule
+	(*TriggerSchedule)(nil),   // 23: fanfold.fsm.v1.TriggerSchedule
+	(*BackfillSchedule)(nil),  // 24: fanfold.fsm.v1.BackfillSchedule
+	(*CancelJob)(nil),         // 25: fanfold.fsm.v1.CancelJob
+	(*RetryJob)(nil),          // 26: fanfold.fsm.v1.RetryJob
+	(*PurgeJob)(nil),          // 27: fanfold.fsm.v1.PurgeJob
+	(*StartJob)(nil),          // 28: fanfold.fsm.v1.StartJob
+	(*PauseJob)(nil),          // 29: fanfold.fsm.v1.PauseJob
+	(*BindJob)(nil),           // 30: fanfold.fsm.v1.BindJob
+	(*TellJob)(nil),           // 31: fanfold.fsm.v1.TellJob
+	(*ChangeInput)(nil),       // 32: fanfold.fsm.v1.ChangeInput
+	(*SetMap)(nil),            // 33: fanfold.fsm.v1.SetMap
+	(*OpenSession)(nil),       // 34: fanfold.fsm.v1.OpenSession
+	(*Announce)(nil),          // 35: fanfold.fsm.v1.Announce
+	(*TaskDefaults)(nil),      // 36: fanfold.fsm.v1.TaskDefaults
+	(*QueueSlots)(nil),        // 37: fanfold.fsm.v1.QueueSlots
+	(*TaskKind)(nil),          // 38: fanfold.fsm.v1.TaskKind
+	(*CloseSession)(nil),      // 39: fanfold.fsm.v1.CloseSession
+	(*DrainSession)(nil),      // 40: fanfold.fsm.v1.DrainSession
+	(*SetPrefetch)(nil),       // 41: fanfold.fsm.v1.SetPrefetch
+	(*BegunStep)(nil),         // 42: fanfold.fsm.v1.BegunStep
+	(*SetConnected)(nil),      // 43: fanfold.fsm.v1.SetConnected
+	(*DetachSessions)(nil),    // 44: fanfold.fsm.v1.DetachSessions
+	(*Fence)(nil),             // 45: fanfold.fsm.v1.Fence
+	(*TaskRef)(nil),           // 46: fanfold.fsm.v1.TaskRef
+	(*CompleteTask)(nil),      // 47: fanfold.fsm.v1.CompleteTask
+	(*Reply)(nil),             // 48: fanfold.fsm.v1.Reply
+	(*CompleteItems)(nil),     // 49: fanfold.fsm.v1.CompleteItems
+	(*FailTask)(nil),          // 50: fanfold.fsm.v1.FailTask
+	(*Error)(nil),             // 51: fanfold.fsm.v1.Error
+	(*ReleaseTask)(nil),       // 52: fanfold.fsm.v1.ReleaseTask
+	(*TimeOutTask)(nil),       // 53: fanfold.fsm.v1.TimeOutTask
+	(*StartRedrive)(nil),      // 54: fanfold.fsm.v1.StartRedrive
+	(*Bulk)(nil),              // 55: fanfold.fsm.v1.Bulk
+	(*AdvanceBulk)(nil),       // 56: fanfold.fsm.v1.AdvanceBulk
+	(*BulkJob)(nil),           // 57: fanfold.fsm.v1.BulkJob
+	(*DeadFilter)(nil),        // 58: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),       // 59: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),        // 60: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),          // 61: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),         // 62: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),       // 63: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),     // 64: fanfold.fsm.v1.FinishUpgrade
+	(*SetDiskPause)(nil),      // 65: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),          // 66: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),             // 67: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),          // 68: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),       // 69: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),          // 70: fanfold.fsm.v1.SaveTask
+	(*WriteJournal)(nil),      // 71: fanfold.fsm.v1.WriteJournal
+	(*JournalRecord)(nil),     // 72: fanfold.fsm.v1.JournalRecord
+	(*JournalCut)(nil),        // 73: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),       // 74: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),           // 75: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),         // 76: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),           // 77: fanfold.fsm.v1.LogLine
+	(*WebhookName)(nil),       // 78: fanfold.fsm.v1.WebhookName
+	(*SetWebhook)(nil),        // 79: fanfold.fsm.v1.SetWebhook
+	(*WebhookSource)(nil),     // 80: fanfold.fsm.v1.WebhookSource
+	(*WebhookEndpoint)(nil),   // 81: fanfold.fsm.v1.WebhookEndpoint
+	(*ChangeWebhook)(nil),     // 82: fanfold.fsm.v1.ChangeWebhook
+	(*ReceiveWebhook)(nil),    // 83: fanfold.fsm.v1.ReceiveWebhook
+	(*DeliveryRef)(nil),       // 84: fanfold.fsm.v1.DeliveryRef
+	(*ReportDelivery)(nil),    // 85: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),    // 86: fanfold.fsm.v1.ReplayDelivery
+	(*PauseQueue)(nil),        // 87: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),       // 88: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),        // 89: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),      // 90: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),        // 91: fanfold.fsm.v1.PurgeQueue
+	(*DeleteQueue)(nil),       // 92: fanfold.fsm.v1.DeleteQueue
+	(*DeleteWorkflow)(nil),    // 93: fanfold.fsm.v1.DeleteWorkflow
+	(*SetBudget)(nil),         // 94: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),            // 95: fanfold.fsm.v1.Budget
+	(*Retention)(nil),         // 96: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),        // 97: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),        // 98: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),            // 99: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 100: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 101: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 102: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 103: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 104: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 105: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 106: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 107: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 108: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 109: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 110: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 111: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 112: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 113: fanfold.fsm.v1.PurgeBatch
+	(*AnnounceWorkflows)(nil), // 114: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 115: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
-	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
-	15,  // 1: fanfold.fsm.v1.Command.submit_job:type_name -> fanfold.fsm.v1.SubmitJob
-	24,  // 2: fanfold.fsm.v1.Command.cancel_job:type_name -> fanfold.fsm.v1.CancelJob
-	25,  // 3: fanfold.fsm.v1.Command.retry_job:type_name -> fanfold.fsm.v1.RetryJob
-	26,  // 4: fanfold.fsm.v1.Command.purge_job:type_name -> fanfold.fsm.v1.PurgeJob
-	33,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
-	38,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
-	46,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
-	49,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
-	51,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
-	57,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
-	58,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
-	39,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
-	59,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
-	40,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
-	42,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
-	60,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
-	27,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
-	18,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
-	34,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	62,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	64,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	65,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	88,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
-	90,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	83,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	84,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	85,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	86,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	87,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
-	17,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
-	20,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
-	21,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
-	22,  // 33: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
-	23,  // 34: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	53,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	55,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	56,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
-	52,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	105, // 39: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	106, // 40: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	107, // 41: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	108, // 42: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	109, // 43: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	75,  // 44: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	78,  // 45: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	79,  // 46: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	81,  // 47: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	82,  // 48: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	66,  // 49: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	71,  // 50: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	67,  // 51: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
-	97,  // 52: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	98,  // 53: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
-	12,  // 54: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	99,  // 55: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
-	43,  // 56: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	110, // 57: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
-	61,  // 58: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
-	8,   // 59: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
-	10,  // 60: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	11,  // 61: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
-	89,  // 62: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
-	93,  // 63: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	94,  // 64: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	96,  // 65: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	28,  // 66: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	29,  // 67: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	30,  // 68: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	31,  // 69: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	32,  // 70: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	48,  // 71: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 72: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 73: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	14,  // 74: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	13,  // 75: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	111, // 76: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	100, // 77: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	101, // 78: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	69,  // 79: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
-	13,  // 80: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 81: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 82: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	19,  // 83: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	69,  // 84: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	44,  // 85: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 86: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	102, // 87: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	13,  // 88: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	36,  // 89: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	37,  // 90: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	103, // 91: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	34,  // 92: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	35,  // 93: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 94: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	44,  // 95: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 96: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	13,  // 97: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	47,  // 98: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	50,  // 99: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	44,  // 100: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 101: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	44,  // 102: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 103: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	50,  // 104: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	68,  // 105: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	41,  // 106: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	44,  // 107: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 108: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 109: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
-	44,  // 110: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 111: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	54,  // 112: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	104, // 113: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	92,  // 114: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	92,  // 115: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	92,  // 116: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	91,  // 117: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 118: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 119: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	63,  // 120: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	63,  // 121: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	44,  // 122: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 123: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	44,  // 124: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 125: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	68,  // 126: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	47,  // 127: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	13,  // 128: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	70,  // 129: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
-	13,  // 130: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	50,  // 131: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	70,  // 132: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	72,  // 133: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	44,  // 134: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	45,  // 135: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	73,  // 136: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	74,  // 137: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	76,  // 138: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	77,  // 139: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	74,  // 140: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 141: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	13,  // 142: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	80,  // 143: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	80,  // 144: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	91,  // 145: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	15,  // 146: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	95,  // 147: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	148, // [148:148] is the sub-list for method output_type
-	148, // [148:148] is the sub-list for method input_type
-	148, // [148:148] is the sub-list for extension type_name
-	148, // [148:148] is the sub-list for extension extendee
-	0,   // [0:148] is the sub-list for field type_name
+	7,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
+	16,  // 1: fanfold.fsm.v1.Command.submit_job:type_name -> fanfold.fsm.v1.SubmitJob
+	25,  // 2: fanfold.fsm.v1.Command.cancel_job:type_name -> fanfold.fsm.v1.CancelJob
+	26,  // 3: fanfold.fsm.v1.Command.retry_job:type_name -> fanfold.fsm.v1.RetryJob
+	27,  // 4: fanfold.fsm.v1.Command.purge_job:type_name -> fanfold.fsm.v1.PurgeJob
+	34,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
+	39,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
+	47,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
+	50,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
+	52,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
+	61,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
+	62,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
+	40,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
+	63,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
+	41,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
+	43,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
+	64,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
+	28,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
+	19,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
+	35,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
+	66,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	68,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	69,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	92,  // 23: fanfold.fsm.v1.Command.delete_queue:type_name -> fanfold.fsm.v1.DeleteQueue
+	94,  // 24: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	87,  // 25: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	88,  // 26: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	89,  // 27: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	90,  // 28: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	91,  // 29: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	18,  // 30: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
+	21,  // 31: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
+	22,  // 32: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
+	23,  // 33: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
+	24,  // 34: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
+	54,  // 35: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	59,  // 36: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	60,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	53,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
+	56,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
+	109, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	110, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	111, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	112, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	113, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	79,  // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	82,  // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	83,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	85,  // 48: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	86,  // 49: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	70,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	75,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	71,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
+	101, // 53: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	102, // 54: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	13,  // 55: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
+	103, // 56: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	44,  // 57: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
+	114, // 58: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	65,  // 59: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	9,   // 60: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
+	11,  // 61: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
+	12,  // 62: fanfold.fsm.v1.Command.purge_replies:type_name -> fanfold.fsm.v1.PurgeReplies
+	93,  // 63: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
+	97,  // 64: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	98,  // 65: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	100, // 66: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	29,  // 67: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	30,  // 68: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	31,  // 69: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	32,  // 70: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	33,  // 71: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	49,  // 72: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	8,   // 73: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	10,  // 74: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	15,  // 75: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	14,  // 76: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	115, // 77: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	104, // 78: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	105, // 79: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	73,  // 80: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	14,  // 81: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 82: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 83: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	20,  // 84: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	73,  // 85: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	45,  // 86: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 87: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	106, // 88: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	14,  // 89: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	37,  // 90: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	38,  // 91: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	107, // 92: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	35,  // 93: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	36,  // 94: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	8,   // 95: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	45,  // 96: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 97: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	14,  // 98: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	48,  // 99: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	51,  // 100: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	45,  // 101: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 102: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	45,  // 103: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 104: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	51,  // 105: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	72,  // 106: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	42,  // 107: fanfold.fsm.v1.FailTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	45,  // 108: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 109: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 110: fanfold.fsm.v1.ReleaseTask.begun:type_name -> fanfold.fsm.v1.BegunStep
+	45,  // 111: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 112: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	58,  // 113: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	55,  // 114: fanfold.fsm.v1.StartRedrive.bulk:type_name -> fanfold.fsm.v1.Bulk
+	5,   // 115: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
+	57,  // 116: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
+	73,  // 117: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	108, // 118: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	96,  // 119: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	96,  // 120: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	96,  // 121: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	95,  // 122: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 123: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 124: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	67,  // 125: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	67,  // 126: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	45,  // 127: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 128: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	45,  // 129: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 130: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	72,  // 131: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	48,  // 132: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	14,  // 133: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	74,  // 134: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	14,  // 135: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	51,  // 136: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	74,  // 137: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	76,  // 138: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	45,  // 139: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	46,  // 140: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	77,  // 141: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	78,  // 142: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	80,  // 143: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	81,  // 144: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	78,  // 145: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 146: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	14,  // 147: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	84,  // 148: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	84,  // 149: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	95,  // 150: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	16,  // 151: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	99,  // 152: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	153, // [153:153] is the sub-list for method output_type
+	153, // [153:153] is the sub-list for method input_type
+	153, // [153:153] is the sub-list for extension type_name
+	153, // [153:153] is the sub-list for extension extendee
+	0,   // [0:153] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9400,6 +9765,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_StopRedrive)(nil),
 		(*Command_DiscardJob)(nil),
 		(*Command_TimeOutTask)(nil),
+		(*Command_AdvanceBulk)(nil),
 		(*Command_CreateBatch)(nil),
 		(*Command_CloseBatch)(nil),
 		(*Command_ReopenBatch)(nil),
@@ -9436,18 +9802,19 @@ func file_fsmpb_command_proto_init() {
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[27].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[57].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[69].OneofWrappers = []any{
+	file_fsmpb_command_proto_msgTypes[60].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[72].OneofWrappers = []any{
 		(*WebhookName_Source)(nil),
 		(*WebhookName_Endpoint)(nil),
 	}
+	file_fsmpb_command_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
-			NumEnums:      5,
-			NumMessages:   100,
+			NumEnums:      6,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

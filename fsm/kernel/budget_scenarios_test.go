@@ -100,6 +100,19 @@ var scenarios = withSamples(map[string]scenario{
 		return each(ids, fsmtest.Purge)
 	},
 	"start_redrive": func(w *fixture) []*fsmpb.Command { return one(w.redrive()) },
+	"advance_bulk": func(w *fixture) []*fsmpb.Command {
+		failed := w.failedJobs()
+		id := fsmtest.JobID(w.name("bulk"))
+		w.all(&fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: &fsmpb.StartRedrive{
+			Id: id[:], Namespace: "default", Jobs: 1000, PeriodMs: 100, Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_RETRY},
+		}}})
+		w.Wait(100)
+		c := &fsmpb.AdvanceBulk{Id: id[:]}
+		for _, job := range failed[:min(len(failed), 250)] {
+			c.Jobs = append(c.Jobs, &fsmpb.BulkJob{Job: job[:], State: uint32(record.JobFailure)})
+		}
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_AdvanceBulk{AdvanceBulk: c}})
+	},
 	"stop_redrive": func(w *fixture) []*fsmpb.Command {
 		w.all(w.redrive())
 		id := fsmtest.JobID(w.name("redrive"))

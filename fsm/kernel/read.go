@@ -77,14 +77,15 @@ func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
 	return manage.MayRetryChild(a, a.Job(j.ID))
 }
 
-func (v *View) ancestry() manage.StoredAncestry {
+// Ancestry returns a reader of the families of jobs.
+func (v *View) Ancestry() manage.StoredAncestry {
 	return manage.StoredAncestry{Reader: v.Disk, Graphs: &v.M.Graphs, Version: v.State.Version}
 }
 
 // MayRetry returns the refusal that RetryJob would give for an existing job, or nil. It leaves out
 // those that depend on the task types and worker versions in use, which only Apply knows.
 func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
-	a := v.ancestry()
+	a := v.Ancestry()
 	j := a.Job(id)
 	r := j.MayRetry()
 	if r == nil && a.Since(meta.VersionRerun) {
@@ -98,13 +99,13 @@ func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
 
 // PlanRewind is manage.PlanRewind for an existing job.
 func (v *View) PlanRewind(id record.JobID, cut *fsmpb.JournalCut) (*manage.Rewind, *refusal.Refusal) {
-	a := v.ancestry()
+	a := v.Ancestry()
 	return manage.PlanRewind(a, a.Job(id), cut)
 }
 
 // Descends reports whether a job is ancestor itself or one of its attached descendants.
 func (v *View) Descends(id, ancestor record.JobID) bool {
-	return manage.Descends(v.ancestry(), id, ancestor)
+	return manage.Descends(v.Ancestry(), id, ancestor)
 }
 
 // Render writes the value of an expression over a job's input and results to w. expr selects the

@@ -107,7 +107,7 @@ import "encoding/binary"
 //	22 00000000 <kind u32> <partition>     until when a handler has paused its kind
 //	23 <limit u32> <partition> 00 <ms u64> window limit: how many attempts started at that time
 //	29 <namespace> 00 <finished u64> <job>   dead-letter queue: a job in FAILURE
-//	2a <redrive>                           redrive: a rate-limited retry or discard of dead jobs
+//	2a <redrive>                           redrive: a rate-limited retry or discard of dead jobs, or a bulk operation
 //	2c <hash>                              unique key -> job that holds it, by hash of namespace, workflow, mode and key
 //	2d <batch>                             batch: state and counts
 //	2e <batch> m <job>                     job of a batch: the state in which it has ended

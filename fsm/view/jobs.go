@@ -142,12 +142,7 @@ func (v View) JobsThat(
 	}
 	for ; ok; ok = it.Prev() {
 		j := job.DecodeJob(record.ParseJobKey(it.Key()), bytes.Clone(it.Value()))
-		if f.Namespace != "" && f.Namespace != j.Namespace || f.State != 0 && f.State != j.State ||
-			f.Scheduled && !j.Waits(&v.State) || !f.Fits(j.Opts.GetAttributes()) ||
-			!f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()) {
-			continue
-		}
-		if g := v.StoredGraph(j.Graph); f.Workflow != "" && f.Workflow != g.Name {
+		if !v.selects(&f, j) {
 			continue
 		}
 		if kept, err := keep(j.ID); err != nil {
@@ -161,6 +156,18 @@ func (v View) JobsThat(
 		jobs = append(jobs, v.job(job.ReadJob(v.Disk, j.ID)))
 	}
 	return jobs, record.JobID{}, nil
+}
+
+func (v View) selects(f *JobFilter, j *job.Job) bool {
+	switch {
+	case f.Namespace != "" && f.Namespace != j.Namespace, f.State != 0 && f.State != j.State:
+		return false
+	case f.Scheduled && !j.Waits(&v.State), !f.Fits(j.Opts.GetAttributes()):
+		return false
+	case !f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()):
+		return false
+	}
+	return f.Workflow == "" || f.Workflow == v.StoredGraph(j.Graph).Name
 }
 
 func (v View) job(j *job.Job) *JobView {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -92,13 +93,16 @@ func (v View) appendSearchText(to []byte, j *job.Job) []byte {
 // GraphNames returns the names of a workflow and of its tasks, in the format of Known.Text.
 func (v View) GraphNames(h record.GraphHash) (names string, err error) {
 	defer record.Catch(&err)
+	return graphNames(v.StoredGraph(h)), nil
+}
+
+func graphNames(g *dag.Graph) string {
 	var b strings.Builder
-	g := v.StoredGraph(h)
 	b.WriteString(g.Name + "\x00")
 	for i := range g.Steps {
 		b.WriteString(g.Steps[i].Task + "\x00")
 	}
-	return strings.ToLower(b.String()), nil
+	return strings.ToLower(b.String())
 }
 
 // lower is like bytes.ToLower, but converts ASCII text in place.

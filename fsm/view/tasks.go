@@ -216,15 +216,20 @@ func (v View) EachRetry(id record.JobID, f func(RetryView) bool) (err error) {
 	return nil
 }
 
+// currentError returns why a task is held, or else its last error, which may be nil.
+func (v View) currentError(j *job.Job, s *dag.Step, ref record.TaskRef) *fsmpb.Error {
+	if s.Function() {
+		if x := v.holdOf(j, ref.Step); x != nil {
+			return &fsmpb.Error{Type: "fanfold.Held", Message: x.Reason}
+		}
+	}
+	return v.lastError(ref)
+}
+
 func (v View) eachRetry(j *job.Job, g *dag.Graph, i uint32, f func(RetryView) bool) (more bool) {
 	s := &g.Steps[i]
 	visit := func(ref record.TaskRef, tk *job.Task) bool {
-		e := v.lastError(ref)
-		if s.Function() {
-			if x := v.holdOf(j, i); x != nil {
-				e = &fsmpb.Error{Type: "fanfold.Held", Message: x.Reason}
-			}
-		}
+		e := v.currentError(j, s, ref)
 		return f(RetryView{
 			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
 			Fingerprint: job.Fingerprint(e), ErrorType: e.GetType(), Message: refusal.Truncate(e.GetMessage(), errorPrefixBytes),

@@ -2,8 +2,10 @@ package webhooks
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -26,6 +28,8 @@ const (
 	retryAfterMaxMS = 24 * 3_600_000
 	// deliveryErrorMax is the length, in bytes, to which the error of an attempt is truncated.
 	deliveryErrorMax = 1 << 10
+	// replayBatch limits the deliveries that one command examines to end their backoff.
+	replayBatch = 200
 )
 
 // backoffMS lists the delays after successive failed attempts, as Standard Webhooks recommends
@@ -281,8 +285,8 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) txn.Answer {
 }
 
 // ReplayDelivery sends deliveries again, for Client.ReplayDelivery: either one delivery in any
-// state, or an endpoint's failed deliveries, of which at most 1,000 are kept. Each keeps its ID,
-// becomes due at once, and restarts its backoff.
+// state, an endpoint's failed deliveries, of which at most 1,000 are kept, or those in backoff. Each
+// keeps its ID, becomes due at once, and restarts its backoff.
 //
 // Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
 func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) txn.Answer {
@@ -295,6 +299,8 @@ func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) txn.Answer {
 		return txn.Answer{Refusal: noEndpoint(c.Namespace, c.Endpoint)}
 	case p.disabled != "":
 		return txn.Reject(refusal.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
+	case c.InBackoffAfter != nil && t.Since(meta.VersionBulk):
+		return t.replayInBackoff(p, *c.InBackoffAfter)
 	case c.Delivery == nil:
 		return t.replayFailed(p, t.Clock().Elapsed(c.SinceMs))
 	}
@@ -319,6 +325,32 @@ func (t Tx) replayFailed(p *hookEndpoint, since int64) txn.Answer {
 		t.replay(p, d)
 	}
 	return txn.Answer{Count: uint32(len(failed))}
+}
+
+// replayInBackoff examines a batch of deliveries after a sequence number. If there may be more, the
+// answer names the last one.
+func (t Tx) replayInBackoff(p *hookEndpoint, after uint64) (a txn.Answer) {
+	low := append(keyDelivery(record.DeliveryRef{Endpoint: p.id, Seq: after}), 0)
+	high := append(keyDelivery(record.DeliveryRef{Endpoint: p.id, Seq: math.MaxUint64}), 0)
+	var batch []record.DeliveryRef
+	t.Ascend(low, high, replayBatch, func(k, _ []byte) {
+		batch = append(batch, record.DeliveryRef{Endpoint: p.id, Seq: record.BigEndian.Uint64(k[len(k)-8:])})
+	})
+	for _, ref := range batch {
+		t.Spend(3 * txn.KeyCost)
+		if d := t.delivery(ref); d.state == DeliveryPending && max(d.dueMS, p.notBefore) > t.Now {
+			t.replay(p, d)
+			a.Count++
+		}
+	}
+	if len(batch) == replayBatch {
+		a.Delivery = batch[len(batch)-1]
+		return a
+	}
+	p.notBefore = 0 // a Retry-After header would still hold them all back
+	t.hooks().touch(p)
+	t.Result.Webhooks = true
+	return a
 }
 
 func (t Tx) replay(p *hookEndpoint, d *delivery) {

@@ -28,21 +28,8 @@ func Fingerprint(e *fsmpb.Error) uint64 {
 func normalizeMessage(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
-		c := s[0]
-		if c == '"' || c == '\'' || c == '`' {
-			if end := strings.IndexByte(s[1:], c); end >= 0 && (c != '\'' || !wordByte(s, end+2)) {
-				b.WriteByte('#')
-				s = s[end+2:]
-				continue
-			}
-		}
-		n := wordLength(s)
-		if n == 0 {
-			b.WriteByte(c)
-			s = s[1:]
-			continue
-		}
-		if strings.ContainsAny(s[:n], "0123456789") {
+		n, variable := nextToken(s)
+		if variable {
 			b.WriteByte('#')
 		} else {
 			b.WriteString(s[:n])
@@ -50,6 +37,18 @@ func normalizeMessage(s string) string {
 		s = s[n:]
 	}
 	return b.String()
+}
+
+// nextToken returns the length of the quoted text, word or other byte that s starts with, and
+// whether fingerprints ignore it. Precondition: s is not empty.
+func nextToken(s string) (n int, variable bool) {
+	if c := s[0]; c == '"' || c == '\'' || c == '`' {
+		if end := strings.IndexByte(s[1:], c); end >= 0 && (c != '\'' || !wordByte(s, end+2)) {
+			return end + 2, true
+		}
+	}
+	n = wordLength(s)
+	return max(n, 1), strings.ContainsAny(s[:n], "0123456789")
 }
 
 // wordLength returns the length in bytes of the word at the start of s. A word consists of letters

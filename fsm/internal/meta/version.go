@@ -119,6 +119,8 @@ const (
 
 	VersionPinnedGraphs = Version8 // a pinned job that starts by name gets its version's graph
 
+	VersionBulk = Version8 // StartRedrive.bulk, AdvanceBulk and ReplayDelivery.in_backoff_after
+
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 	VersionSignalBatches = Version8 // a write may consume buffered signals, and a wait for one signal may gain cases
 	VersionExtraSlots    = Version8 // SetPrefetch.slots

@@ -233,4 +233,11 @@ var Table = []Row{
 	{Golden: submitWith(&fsmpb.JobOptions{WaitingSender: id})},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.DeleteQueue{Namespace: "default", Queue: "q"}},
 	{NotModeled: noExistingJob, Golden: &fsmpb.DeleteWorkflow{Namespace: "default", Name: "w"}},
+	{Golden: &fsmpb.StartRedrive{
+		Id: id, Namespace: "ns", Bulk: &fsmpb.Bulk{Action: fsmpb.Bulk_REWIND, Request: id, CutoffMs: 1, Resend: true},
+	}},
+	{NotModeled: wholeJobs, Golden: &fsmpb.AdvanceBulk{Id: id, Advances: 1, Scanned: id, Jobs: []*fsmpb.BulkJob{
+		{Job: id, State: 1, Step: 2, StepState: 3, From: &fsmpb.JournalCut{Entry: 4}, Rejection: "r"},
+	}}},
+	{NotModeled: noExistingJob, Golden: &fsmpb.ReplayDelivery{Namespace: "ns", InBackoffAfter: new(uint64(1))}},
 }

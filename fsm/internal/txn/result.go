@@ -32,6 +32,8 @@ type Result struct {
 	NextDueMS int64
 	// Webhooks reports that a webhook delivery has become due, or may be sent again.
 	Webhooks bool
+	// Bulk reports that a bulk operation has started.
+	Bulk bool
 	// More reports that the entry's limits left work undone, so the leader should propose another
 	// entry at once.
 	More bool
@@ -58,7 +60,7 @@ type Answer struct {
 	Request record.KeyHash // SendSignal: the ID of a request
 
 	Created  bool               // SetWebhook: the name is new
-	Delivery record.DeliveryRef // ChangeWebhook: the test delivery; ReplayDelivery: the single delivery
+	Delivery record.DeliveryRef // ChangeWebhook: the test delivery; ReplayDelivery: the single one, or the cursor
 	Count    uint32             // ReplayDelivery, StartJob with retries: how many were affected
 	Made     uint64             // BackfillSchedule: jobs created
 	Present  uint64             // BackfillSchedule: scheduled runs whose job already existed

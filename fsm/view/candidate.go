@@ -1,0 +1,162 @@
+package view
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+
+	"github.com/fanfold/fanfold/dag/wording"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Candidate is a job that a filter examines. It reads only what is asked of it. It is valid during
+// the callback that receives it, whose caller reports any fault of the store.
+type Candidate struct {
+	ID record.JobID
+
+	z *Summarizer
+	j *job.Job
+}
+
+// Candidates calls f for the jobs with IDs above the given one, lowest first, until f returns false.
+func (z *Summarizer) Candidates(after record.JobID, f func(Candidate) bool) (err error) {
+	defer record.Catch(&err)
+	z.v.Disk.Scan(append(record.KeyJob(after), 0), []byte{record.TagJob + 1}, func(k, b []byte) bool {
+		return f(z.candidate(z.withAllSteps(job.DecodeJob(record.ParseJobKey(k), b))))
+	})
+	return nil
+}
+
+// Test returns the result of f for a job, or ErrNotFound.
+func (z *Summarizer) Test(id record.JobID, f func(Candidate) bool) (passed bool, err error) {
+	defer record.Catch(&err)
+	j := job.ReadJob(z.v.Disk, id)
+	if j == nil {
+		return false, job.ErrNotFound
+	}
+	return f(z.candidate(j)), nil
+}
+
+func (z *Summarizer) candidate(j *job.Job) Candidate { return Candidate{ID: j.ID, z: z, j: j} }
+
+// Fits reports whether a filter selects the job.
+func (c Candidate) Fits(f *JobFilter) bool { return c.z.v.selects(f, c.j) }
+
+// After reports whether the job was created or has ended after an elapsed time.
+func (c Candidate) After(ms int64) bool { return max(c.j.CreatedMS, c.j.FinishedMS) > ms }
+
+// Summary returns the job's summary, which is valid until that of another job is read.
+func (c Candidate) Summary() *Summary {
+	if c.z.summary.ID == c.ID {
+		return &c.z.summary
+	}
+	return c.z.summarize(c.j)
+}
+
+// Attributes returns the job's search attributes. The map is read-only.
+func (c Candidate) Attributes() map[string]string { return c.j.Opts.GetAttributes() }
+
+// Mentions reports whether Known.Text or GraphNames contains a text, which must be in lower case.
+func (c Candidate) Mentions(text string) bool {
+	return bytes.Contains(lower(c.z.v.appendSearchText(nil, c.j)), []byte(text)) ||
+		strings.Contains(graphNames(c.z.shape(c.j).graph), text)
+}
+
+// HasError reports whether an error of the job has a fingerprint (0 for any), and a text that
+// matches. The text is "TYPE: MESSAGE". A failed job has the error that failed it. Any other has the
+// last error of each task that has not succeeded, also while that task is queued or runs again.
+func (c Candidate) HasError(fingerprint uint64, matches func(text string) bool) bool {
+	test := func(e *fsmpb.Error) bool {
+		return (fingerprint == 0 || fingerprint == job.Fingerprint(e)) && matches(e.GetType()+": "+wording.Failure(e))
+	}
+	switch at := c.j.FailedAt; c.j.State {
+	case record.JobSuccess:
+		return false
+	case record.JobFailure:
+		return test(c.z.v.Disk.LastError(at, record.PrefixEnd(record.KeyAttempts(at))))
+	}
+	for i := range uint32(len(c.j.Steps)) {
+		if c.j.Steps[i].State != record.TaskSuccess && c.stepHasError(i, test) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c Candidate) stepHasError(i uint32, test func(*fsmpb.Error) bool) (found bool) {
+	s := &c.z.shape(c.j).graph.Steps[i]
+	has := func(ref record.TaskRef, tk *job.Task) bool {
+		inBackoff := tk.State == record.TaskRetry
+		// A function starts its attempts over with each step, whose errors are then in the past.
+		failing := tk.Attempts > 0 && tk.State != record.TaskSuccess && tk.State != record.TaskWaiting
+		if !inBackoff && !failing && (!s.Function() || c.z.v.holdOf(c.j, i) == nil) {
+			return false
+		}
+		e := c.z.v.currentError(c.j, s, ref)
+		return (e != nil || inBackoff) && test(e) // tasks that snooze are a group without an error
+	}
+	if s.Single() {
+		return has(c.j.Ref(i), &c.j.Steps[i].Task)
+	}
+	prefix := record.BigEndian.AppendUint32(record.KeyData(c.ID, record.PartTask), i)
+	c.z.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+		found = has(record.ParseTaskPart(k), job.DecodeTask(bytes.Clone(b)))
+		return !found
+	})
+	return found
+}
+
+// Above returns the job that this one is an attached child or the compensation of.
+func (c Candidate) Above() (Candidate, bool) {
+	if !c.j.Derived() {
+		return Candidate{}, false
+	}
+	family := c.z.v.Ancestry()
+	above := manage.Above(family, family.Job(c.ID))
+	if above == nil {
+		return Candidate{}, false
+	}
+	return c.z.candidate(above), true
+}
+
+// Compensates reports whether the job is the compensation of another.
+func (c Candidate) Compensates() bool { return len(c.j.Opts.UndoOf) > 0 }
+
+// FamilyActive reports whether the job's top-level job is unfinished or being compensated, or has a
+// member that was retried and has not finished.
+func (c Candidate) FamilyActive() bool {
+	family := c.z.v.Ancestry()
+	return manage.TopLevel(family, family.Job(c.ID)).Active(family)
+}
+
+// Rewind returns the cut for a rewind to an entry, or why that would be rejected. It returns neither
+// for a job without a durable function, or one that is running and not stuck.
+func (c Candidate) Rewind(from string) (cut *fsmpb.JournalCut, rejection string) {
+	if len(c.z.shape(c.j).graph.FunctionSteps()) == 0 {
+		return nil, ""
+	}
+	if !c.j.State.Ended() && !c.HasError(0, func(string) bool { return true }) {
+		return nil, ""
+	}
+	cut, err := c.z.v.JournalCut(c.ID, from)
+	if r, ok := errors.AsType[*refusal.Refusal](err); ok {
+		return nil, r.Message
+	}
+	record.Must(err)
+	return cut, ""
+}
+
+// Selected describes the job for an AdvanceBulk command. If doing is not nil, the command will skip
+// the job should that step have changed its state.
+func (c Candidate) Selected(doing *Doing) *fsmpb.BulkJob {
+	selected := &fsmpb.BulkJob{Job: c.ID[:], State: uint32(c.j.State)}
+	if doing != nil {
+		selected.Step = doing.Step
+		selected.StepState = uint32(c.j.Steps[doing.Step].State)
+	}
+	return selected
+}
