@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	"github.com/fanfold/fanfold/cluster/internal/delivery"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -94,6 +95,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 		return err
 	}
 	defer i.startDeliveries(ctx, e)()
+	defer spawn(ctx, func(ctx context.Context) { bulk.Run(ctx, e, n.replica.Machine(), n.clock, n.logger) })()
 	defer i.startZoneUpdater(ctx, e)()
 	defer pauser.start(ctx, e)()
 	n.leading.Store(e)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -101,11 +102,14 @@ func (s *server) withAuditEvent(ctx context.Context, msg proto.Message) context.
 var auditedFields = []protoreflect.Name{
 	"name", "queue", "id", "reason", "note", "scope", "kind", "workflow", "error_type", "fingerprint", "change", "role",
 	"cron", "zone", "missed", "overlap", "to", "source", "endpoint", "namespaces", "queues", "raft_address", "api_address",
-	"scheme", "events", "workflows", "version", "from",
+	"scheme", "events", "workflows", "version", "from", "action",
 }
 
 // describeRequest formats the fields of a request as name=value pairs for an audit event.
 func describeRequest(m protoreflect.Message) string {
+	if filter, ok := m.Interface().(*apiv1.ListJobsRequest); ok { // the only record of which jobs were changed
+		return "filter=(" + bulk.Describe(filter) + ")"
+	}
 	var all []string
 	for i := range m.Descriptor().Fields().Len() {
 		f := m.Descriptor().Fields().Get(i)

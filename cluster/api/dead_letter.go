@@ -88,7 +88,8 @@ func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDea
 		g := &groups[i]
 		res.Groups = append(res.Groups,
 			&apiv1.DeadGroup{Fingerprint: convert.Fingerprint(g.Fingerprint), Jobs: g.Jobs, FirstMs: g.FirstMS, LastMs: g.LastMS,
-				Newest: convert.DeadJob(&g.Newest), Workflows: g.Workflows, Queues: g.Queues})
+				Newest: convert.DeadJob(&g.Newest), Workflows: g.Workflows, Queues: g.Queues,
+				Messages: convert.ErrorMessages(&g.Messages)})
 	}
 	return res, nil
 }
@@ -100,12 +101,9 @@ func (s *server) StartRedrive(
 ) (*connect.Response[apiv1.StartRedriveResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartRedrive,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
-			id := fsm.JobID(ulid.Make())
-			var err error
-			if q.GetId() != "" {
-				if id, err = convert.ParseJobID(q.GetId()); err != nil {
-					return nil, err
-				}
+			id, err := redriveID(q.GetId())
+			if err != nil {
+				return nil, err
 			}
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
@@ -124,6 +122,14 @@ func (s *server) StartRedrive(
 				Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Discard: q.GetDiscard(), Reason: q.GetReason(), TopLevel: q.GetTopLevel()})
 			return &apiv1.StartRedriveResponse{Id: id.String(), Existing: existing, Index: index}, err
 		})
+}
+
+// redriveID parses the ID that a caller has chosen, or chooses one.
+func redriveID(text string) (fsm.JobID, error) {
+	if text == "" {
+		return fsm.JobID(ulid.Make()), nil
+	}
+	return convert.ParseJobID(text)
 }
 
 var _ = declare("StopRedrive", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"strings"
 
 	"connectrpc.com/connect"
 
@@ -15,100 +14,49 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-const (
-	// textMax limits search text to the length of a name.
-	textMax      = 255
-	previewBytes = 128
-)
+const previewBytes = 128
 
 var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListJobs(
 	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
 ) (*connect.Response[apiv1.ListJobsResponse], error) {
-	q := req.Msg
-	// During an upgrade the leader may be an older binary, which would ignore these filters. They
-	// came with the same release as RetryNow.
-	newer := q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors()
-	local := isStale(q.GetConsistency()) || newer && s.host.Machine().Version() < fsm.VersionRetryNow
+	// During an upgrade the leader may be an older binary, which would ignore newer filters.
+	local := isStale(req.Msg.GetConsistency()) || s.host.Machine().Version() < filterVersion(req.Msg)
 	return serveRead(ctx, s, req, local, apiv1connect.FanfoldClient.ListJobs, s.listJobs)
 }
 
-// jobQuery is what ListJobsRequest and CountJobsRequest have in common.
-type jobQuery interface {
-	GetNamespace() string
-	GetWorkflow() string
-	GetQueue() string
-	GetTask() string
-	GetPartition() string
-	GetTime() *apiv1.JobTime
-	GetWithErrors() bool
-}
-
-var jobTimes = map[string]jobindex.Time{
-	"": jobindex.Created, "CREATED": jobindex.Created, "FINISHED": jobindex.Finished, "ACTIVE": jobindex.Active,
-}
-
-func jobFilterOf(q jobQuery, state string) (f jobindex.Filter, err error) {
-	t := q.GetTime()
-	f = jobindex.Filter{
-		Workflow: q.GetWorkflow(), Queue: q.GetQueue(), Task: q.GetTask(), Partition: q.GetPartition(), Errors: q.GetWithErrors(),
-		SinceMS: t.GetSinceMs(), UntilMS: t.GetUntilMs(),
+// filterVersion returns the cluster version that came with the newest filter of a request, or 0.
+func filterVersion(q *apiv1.ListJobsRequest) uint32 {
+	switch {
+	case q.GetError() != "" || q.GetFingerprint() != "":
+		return fsm.VersionBulk
+	case q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors():
+		return fsm.VersionRetryNow
 	}
-	var known bool
-	if f.Time, known = jobTimes[t.GetOf()]; !known {
-		return f, convert.Invalid("invalid time.of %.32q: use CREATED, FINISHED or ACTIVE", t.GetOf())
-	}
-	if f.SinceMS < 0 || f.UntilMS < 0 || f.UntilMS != 0 && f.UntilMS <= f.SinceMS {
-		return f, convert.Invalid("invalid time range: since must be before until, and neither before 1970")
-	}
-	if max(len(f.Queue), len(f.Task), len(f.Partition)) > textMax {
-		return f, convert.Invalid("a queue, task or fairness key has at most %d bytes", textMax)
-	}
-	if f.State, known = fsm.ParseJobState(state); !known && state != "" {
-		if f.Activity, known = fsm.ParseActivity(state); !known {
-			return f, convert.Invalid("invalid state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED, "+
-				"or the activity PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING or COMPENSATING", state)
-		}
-	}
-	f.Namespace, err = convert.ParseNamespace(q.GetNamespace())
-	return f, err
+	return 0
 }
 
 func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
-	_, size, after, err := convert.ParsePage(q, convert.ParseJobID)
+	ns, size, after, err := convert.ParsePage(q, convert.ParseJobID)
 	if err != nil {
 		return nil, err
 	}
-	indexed, err := jobFilterOf(q, q.GetState())
+	query, err := jobindex.ParseQuery(s.host.Machine(), ns, q)
 	if err != nil {
 		return nil, err
 	}
-	filter := fsm.JobFilter{
-		Namespace: indexed.Namespace, State: indexed.State, Workflow: q.GetWorkflow(), Scheduled: q.GetScheduled(),
-		Where: (*fsm.Having)(&q.Where),
-	}
-	if q.GetPartOf() != "" {
-		if filter.PartOf, err = convert.ParseJobID(q.GetPartOf()); err != nil {
-			return nil, err
-		}
-	}
-	if len(q.GetText()) > textMax || strings.ContainsRune(q.GetText(), 0) {
-		return nil, convert.Invalid("text: the search text must be 1 to %d bytes, without NUL", textMax)
-	}
-	matcher, summaries := jobindex.NewMatcher(s.host.Machine(), indexed), v.Summarizer()
-	keep := func(id fsm.JobID) (bool, error) {
-		summary, err := summaries.Of(id)
-		return err == nil && matcher.Selects(summary), err
-	}
+	summaries := v.Summarizer()
+	keep := func(id fsm.JobID) (bool, error) { return summaries.Test(id, query.Keeps) }
 	var found find.Found
 	switch {
 	case q.GetText() != "":
-		found, err = s.finder.Find(v, find.Query{JobFilter: filter, Text: q.GetText(), Keep: keep, After: after, Limit: size})
-	case filter.Scheduled || len(q.GetWhere()) > 0 || !filter.PartOf.IsZero():
-		found.Jobs, found.Next, err = v.JobsThat(filter, keep, after, size)
+		search := find.Query{JobFilter: query.Stored, Text: q.GetText(), Keep: keep, After: after, Limit: size}
+		found, err = s.finder.Find(v, search)
+	case query.Indexed():
+		found, err = s.listIndexed(v, query.Filter, after, size)
 	default:
-		found, err = s.listIndexed(v, indexed, after, size)
+		found.Jobs, found.Next, err = v.JobsThat(query.Stored, keep, after, size)
 	}
 	if err != nil {
 		return nil, err

@@ -39,7 +39,11 @@ func (s *server) CountJobs(
 ) (*connect.Response[apiv1.CountJobsResponse], error) {
 	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
 		func(v *fsm.View, q *apiv1.CountJobsRequest) (*apiv1.CountJobsResponse, error) {
-			f, err := jobFilterOf(q, "")
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			f, err := jobindex.ParseFilter(ns, q, "")
 			if err != nil {
 				return nil, err
 			}
@@ -92,18 +96,21 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 		return nil, err
 	}
 	groups, left := map[string]*apiv1.RetryGroup{}, maxRetriesRead
+	messages := map[string]*fsm.ErrorMessages{}
 	for i := 0; i < len(ids) && left > 0; i++ {
 		err := v.EachRetry(ids[i], func(r fsm.RetryView) bool {
 			fingerprint := fmt.Sprintf("%016x", r.Fingerprint)
 			if cmp.Or(q.GetQueue(), r.Queue) == r.Queue && cmp.Or(q.GetTask(), r.Task) == r.Task &&
 				cmp.Or(q.GetFingerprint(), fingerprint) == fingerprint {
 				if groups[fingerprint] == nil {
+					messages[fingerprint] = new(fsm.ErrorMessages)
 					groups[fingerprint] = &apiv1.RetryGroup{
 						Fingerprint: fingerprint, ErrorType: convert.ValidUTF8(r.ErrorType),
 						Message: convert.ValidUTF8(wording.Message(r.ErrorType, r.Message)), NextMs: r.DueMS,
 					}
 				}
 				addRetry(groups[fingerprint], ids[i].String(), r, q.GetFingerprint() != "")
+				messages[fingerprint].Add(r.ErrorType, r.Message)
 			}
 			left--
 			return left > 0
@@ -111,6 +118,9 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 		if err != nil {
 			return nil, err
 		}
+	}
+	for fingerprint, g := range groups {
+		g.Messages = convert.ErrorMessages(messages[fingerprint])
 	}
 	all := slices.SortedFunc(maps.Values(groups), func(a, b *apiv1.RetryGroup) int {
 		return cmp.Or(cmp.Compare(b.GetCount(), a.GetCount()), cmp.Compare(a.GetFingerprint(), b.GetFingerprint()))

@@ -126,6 +126,9 @@ var calls = map[string]struct {
 	"StartRedrive":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"StopRedrive":        {"operate", codeNotFound, audited | noQueueEffect},
 	"ListRedrives":       {"read submit operate", authz.CodeForbidden, 0},
+	"StartBulk":          {"operate", authz.CodeForbidden, audited},
+	"PreviewBulk":        {"read submit operate", authz.CodeForbidden, 0},
+	"ListBulks":          {"read submit operate", authz.CodeForbidden, 0},
 	"DiscardJob":         {"operate", codeNotFound, audited | noQueueEffect},
 	"CreateBatch":        {"submit operate", authz.CodeForbidden, 0},
 	"CloseBatch":         {"submit operate", codeNotFound, 0},
@@ -140,6 +143,7 @@ var calls = map[string]struct {
 	"ListWebhooks":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListDeliveries":     {"read submit operate", codeNotFound, 0},
 	"ReplayDelivery":     {"operate", codeNotFound, audited | noQueueEffect},
+	"RetryDeliveriesNow": {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"SaveTask":           {"work backup", codeNotFound, 0},
 	"TellJob":            {"work backup", codeNotFound, 0},
 	"FindJob":            {"read submit operate", authz.CodeForbidden, 0},
@@ -285,7 +289,7 @@ func requestIn(m protoreflect.MethodDescriptor, namespace, id string) proto.Mess
 	if err != nil {
 		panic(err)
 	}
-	if slices.Contains([]protoreflect.Name{"CreateBatch", "StartRedrive", "TriggerSchedule"}, m.Name()) {
+	if slices.Contains([]protoreflect.Name{"CreateBatch", "StartRedrive", "StartBulk", "TriggerSchedule"}, m.Name()) {
 		id = "" // their IDs name what they create
 	}
 	out := of.New()

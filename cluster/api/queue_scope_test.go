@@ -117,6 +117,7 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			&apiv1.ResumeQueueRequest{Name: name}, &apiv1.DrainQueueRequest{Name: name},
 			&apiv1.UndrainQueueRequest{Name: name}, &apiv1.PurgeQueueRequest{Name: name},
 			&apiv1.DeleteQueueRequest{Name: name},
+			&apiv1.StartBulkRequest{Operation: &apiv1.BulkOperation{Filter: &apiv1.ListJobsRequest{Queue: queue}}},
 		)
 		for _, q := range requests {
 			covered = append(covered, methodOf(q))
@@ -129,6 +130,7 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 		&apiv1.SetLimitRequest{Limit: &apiv1.Limit{Scope: "TASK", Name: "a", Kind: "CONCURRENCY", N: 1}},
 		&apiv1.RollJobsRequest{To: "v2"}, &apiv1.SendSignalRequest{Subject: "order-7", Name: "go"},
 		&apiv1.DeleteWorkflowRequest{Name: "order"},
+		&apiv1.StartBulkRequest{Operation: &apiv1.BulkOperation{Action: "CANCEL", All: true}},
 	} {
 		covered = append(covered, methodOf(q))
 		if code := callCode(t, team, methodOf(q), q); code != authz.CodeForbidden {

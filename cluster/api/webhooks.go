@@ -302,3 +302,28 @@ func (s *server) ReplayDelivery(
 			return &apiv1.ReplayDeliveryResponse{Replayed: n, Index: index}, err
 		})
 }
+
+var _ = declare("RetryDeliveriesNow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) RetryDeliveriesNow(
+	ctx context.Context, req *connect.Request[apiv1.RetryDeliveriesNowRequest],
+) (*connect.Response[apiv1.RetryDeliveriesNowResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryDeliveriesNow, s.retryDeliveriesNow)
+}
+
+func (s *server) retryDeliveriesNow(
+	ctx context.Context, eng *engine.Engine, q *apiv1.RetryDeliveriesNowRequest,
+) (*apiv1.RetryDeliveriesNowResponse, error) {
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	if err := convert.CheckName("endpoint", q.GetEndpoint()); err != nil {
+		return nil, err
+	}
+	if err := s.requireVersion(fsm.VersionBulk, "retrying all deliveries"+needsUpgrade); err != nil {
+		return nil, err
+	}
+	n, index, err := eng.RetryDeliveriesNow(ctx, ns, q.GetEndpoint())
+	return &apiv1.RetryDeliveriesNowResponse{Deliveries: n, Index: index}, err
+}

@@ -150,6 +150,10 @@ var actions = map[string]action{
 		return &apiv1.ReplayDeliveryRequest{Namespace: ns, Id: name}
 	}),
 	"delivery.failed": replayFailed,
+	"delivery.now": on(apiv1connect.FanfoldHandler.RetryDeliveriesNow,
+		func(ns, name string) *apiv1.RetryDeliveriesNowRequest {
+			return &apiv1.RetryDeliveriesNowRequest{Namespace: ns, Endpoint: name}
+		}),
 	"endpoint.pause": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
 		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "pause"}
 	}),
@@ -212,8 +216,6 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	switch form.Get("do") {
 	case "jobs.all":
 		act = withoutAPI(d.applyBulk)
-	case "retries.now":
-		act = withoutAPI(d.retryGroup)
 	case "job.again":
 		act = d.runAgain
 	}

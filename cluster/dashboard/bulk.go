@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -10,16 +11,17 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
-	// maxBulkJobs is how many jobs one bulk action affects. Repeating the action handles the rest.
-	maxBulkJobs = 10_000
-	// bulkConcurrency is how many API calls of a bulk action run at once.
+	// bulkConcurrency is how many API calls of an action on selected jobs run at once.
 	bulkConcurrency = 32
-	bulkListTimeout = 3 * time.Second
+	// bulkCountTimeout limits the count on a confirmation page.
+	bulkCountTimeout = 10 * time.Second
 )
 
 // bulkAction is an action on many jobs, with a description of its effect and the states to which it
@@ -27,25 +29,50 @@ const (
 type bulkAction struct {
 	Button, Becomes string
 	States          []string
-	each            action
+	action          string // of the bulk operation on a filter
+	each            action // for selected jobs, which therefore needs no finished upgrade
 }
 
 func (b bulkAction) appliesTo(j *apiv1.JobStatus) bool {
 	return slices.Contains(b.States, j.GetState()) || slices.Contains(b.States, j.GetActivity().GetState())
 }
 
+// offeredFor reports whether the action may apply to the jobs of a filter, which must not be empty.
+func (b bulkAction) offeredFor(f filter) bool {
+	return slices.Contains(b.States, f.State) || f.State == "" && f.Narrowed()
+}
+
 var (
 	running   = []string{"RUNNING", "PENDING", "THROTTLED", "STARTED", "RETRY", "SCHEDULED", "WAITING"}
-	bulkOrder = []string{"now", "pause", "resume", "cancel", "retry", "delete"}
+	bulkOrder = []string{"now", "pause", "resume", "cancel", "retry", "rewind", "delete"}
 	bulks     = map[string]bulkAction{
-		"now":    {"Retry now", "retried without waiting for the rest of the backoff.", []string{"RETRY"}, actions["job.now"]},
-		"pause":  {"Pause", "paused. Running tasks finish, and no new tasks start.", running, actions["job.pause"]},
-		"resume": {"Resume", "resumed.", []string{"PAUSED"}, actions["job.resume"]},
-		"cancel": {"Cancel", "canceled. Waiting tasks will not start. This cannot be undone.", append(slices.Clip(running), "PAUSED"), actions["job.cancel"]},
-		"retry":  {"Retry", "retried from the failed steps.", []string{"FAILURE", "CANCELED"}, actions["job.retry"]},
+		"now": {
+			Button: "Retry now", Becomes: "retried without waiting for the rest of the backoff.",
+			States: []string{"RETRY"}, action: "RETRY_NOW", each: actions["job.now"],
+		},
+		"pause": {
+			Button: "Pause", Becomes: "paused. Running tasks finish, and no new tasks start.",
+			States: running, action: "PAUSE", each: actions["job.pause"],
+		},
+		"resume": {
+			Button: "Resume", Becomes: "resumed.",
+			States: []string{"PAUSED"}, action: "RESUME", each: actions["job.resume"],
+		},
+		"cancel": {
+			Button: "Cancel", Becomes: "canceled. Waiting tasks will not start. This cannot be undone.",
+			States: append(slices.Clip(running), "PAUSED"), action: "CANCEL", each: actions["job.cancel"],
+		},
+		"retry": {
+			Button: "Retry", Becomes: "retried from the failed steps.",
+			States: []string{"FAILURE", "CANCELED"}, action: "RETRY", each: actions["job.retry"],
+		},
+		"rewind": {
+			Button: "Rewind", Becomes: "run again from that journal entry.",
+			States: []string{"RETRY", "FAILURE", "CANCELED"}, action: "REWIND",
+		},
 		"delete": {
-			"Delete", "deleted, with all inputs, results and logs. This cannot be undone.",
-			[]string{"SUCCESS", "FAILURE", "CANCELED"}, actions["job.delete"],
+			Button: "Delete", Becomes: "deleted, with all inputs, results and logs. This cannot be undone.",
+			States: []string{"SUCCESS", "FAILURE", "CANCELED"}, action: "DELETE", each: actions["job.delete"],
 		},
 	}
 )
@@ -53,39 +80,77 @@ var (
 type bulkView struct {
 	filter
 	Do, Button, Becomes string
-	Jobs                uint64
-	Newest              string // jobs submitted after this one are not affected
-	Partial             bool   // more jobs match
+	ID                  string // of the operation, so that a form that is sent twice starts only one
+	Jobs, Skipped       uint64
 
 	Selection bool     // the action is for the selected rows, not the whole filter
 	IDs       []string // the selected jobs to which the action applies
-	Skipped   int
+
+	Matching  string // the filter in words
+	From      string // the journal entry of a rewind
+	Cutoff    int64  // excludes the jobs that are submitted after the count
+	Partial   bool   // the count has timed out
+	Rejected  uint64
+	Rejection string
 }
 
 // bulk shows the confirmation for an action on selected rows or on a whole filter, with the number
 // of jobs affected.
 func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, error) {
-	v := &bulkView{filter: filterOf(q), Do: q.Get("do"), Selection: q.Has("selected")}
-	b, ok := bulks[v.Do]
+	b, ok := bulks[q.Get("do")]
 	if !ok || len(q["job"]) > maxRows {
 		return nil, notFound("unknown action")
 	}
-	v.Button, v.Becomes = b.Button, b.Becomes
+	v := &bulkView{
+		filter: filterOf(q), Do: q.Get("do"), Button: b.Button, Becomes: b.Becomes, ID: ulid.Make().String(),
+		Selection: q.Has("selected"), From: q.Get("from"),
+	}
 	if v.Selection {
 		return v, d.selected(ctx, v, q["job"])
 	}
-	if !slices.Contains(b.States, v.State) {
-		return nil, notFound(fmt.Sprintf("first filter the jobs by one of these states: %v", b.States))
-	}
-	jobs, err := d.find(ctx, v.filter, "", maxBulkJobs, bulkListTimeout)
+	op, err := b.operation(q)
 	if err != nil {
 		return nil, err
 	}
-	v.Jobs, v.Partial = uint64(len(jobs.Jobs)), jobs.Next != ""
-	if v.Jobs > 0 {
-		v.Newest = jobs.Jobs[0].GetId()
+	v.Matching = bulk.Describe(op.GetFilter())
+	if v.Do == "rewind" && v.From == "" { // the page asks for the entry first
+		return v, nil
 	}
-	return v, nil
+	return v, d.countBulk(ctx, v, op)
+}
+
+// operation returns the bulk operation for the filter in a query or form.
+func (b bulkAction) operation(q url.Values) (*apiv1.BulkOperation, error) {
+	f := filterOf(q)
+	if !b.offeredFor(f) {
+		return nil, notFound(fmt.Sprintf("first filter the jobs by one of these states: %v", b.States))
+	}
+	request, err := f.request()
+	return &apiv1.BulkOperation{Action: b.action, Filter: request, From: q.Get("from")}, err
+}
+
+func (d *dashboard) countBulk(ctx context.Context, v *bulkView, op *apiv1.BulkOperation) error {
+	q := &apiv1.PreviewBulkRequest{Namespace: v.Namespace, Operation: op}
+	for began := time.Now(); time.Since(began) < bulkCountTimeout; {
+		page, err := call(ctx, d.api.PreviewBulk, q)
+		if err != nil {
+			return err
+		}
+		for _, w := range page.GetWorkflows() {
+			v.Jobs += w.GetJobs()
+		}
+		v.Skipped += page.GetSkipped()
+		v.Rejected += page.GetRejected()
+		v.Rejection = cmp.Or(page.GetLastRejection(), v.Rejection)
+		v.Cutoff = page.GetCutoff()
+		if page.GetNextPageToken() == "" {
+			return nil
+		}
+		op.Cutoff = v.Cutoff
+		q.PageToken = page.GetNextPageToken()
+	}
+	v.Partial = true
+	return nil
 }
 
 func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) error {
@@ -95,7 +160,7 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 		case err != nil && connect.CodeOf(err) != connect.CodeNotFound:
 			return err
 		case err == nil && bulks[v.Do].appliesTo(j):
-			v.IDs, v.Newest = append(v.IDs, id), id
+			v.IDs = append(v.IDs, id)
 			v.Jobs++
 		default:
 			v.Skipped++
@@ -104,26 +169,42 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 	return nil
 }
 
-// applyBulk applies an action to each job that was selected or counted on the confirmation page.
+// applyBulk applies an action to the jobs that were selected, or starts the bulk operation whose
+// jobs the confirmation page has counted.
 func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, error) {
-	f, ids := filterOf(form), form["job"]
+	f := filterOf(form)
+	ids := form["job"]
 	b, ok := bulks[form.Get("act")]
-	limit, err := strconv.Atoi(form.Get("jobs"))
-	if !ok || err != nil || limit < 1 || limit > maxBulkJobs || len(ids) > maxRows || len(ids) == 0 && !slices.Contains(b.States, f.State) {
+	if !ok || len(ids) > maxRows || len(ids) > 0 && b.each == nil {
 		return "", notFound("unknown action")
 	}
-	if len(ids) == 0 {
-		jobs, err := d.find(ctx, f, "", maxBulkJobs, bulkListTimeout)
-		if err != nil {
-			return "", err
-		}
-		for _, j := range jobs.Jobs {
-			if j.GetId() <= form.Get("name") && len(ids) < limit { // IDs grow with time, so this skips jobs submitted since
-				ids = append(ids, j.GetId())
-			}
-		}
+	if len(ids) > 0 {
+		return f.Address("jobs"), d.each(ctx, b.each, f.Namespace, ids)
 	}
-	return f.Address("jobs"), d.each(ctx, b.each, f.Namespace, ids)
+	op, err := b.operation(form)
+	if err != nil {
+		return "", err
+	}
+	if op.Cutoff, err = strconv.ParseInt(form.Get("cutoff"), 10, 64); err != nil {
+		return "", notFound("the page has expired: go back and reload it")
+	}
+	rate, err := strconv.ParseUint(form.Get("rate"), 10, 32)
+	if err != nil {
+		return "", notFound("the rate must be a number of jobs per second")
+	}
+	expected, _ := strconv.ParseUint(form.Get("expected"), 10, 64) // absent if the count was partial
+	_, err = call(ctx, d.api.StartBulk, &apiv1.StartBulkRequest{
+		Id: form.Get("name"), Namespace: f.Namespace, Operation: op, Jobs: uint32(rate), PeriodMs: 1000,
+		Reason: actionReason, Expected: expected,
+	})
+	return address("bulks", "namespace", f.Namespace), err
+}
+
+// bulkOperations lists the bulk operations, newest first.
+func (d *dashboard) bulkOperations(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	res, err := call(ctx, d.api.ListBulks, &apiv1.ListBulksRequest{Namespace: q.Get("namespace"), Consistency: stale})
+	slices.Reverse(res.GetBulks())
+	return res, err
 }
 
 // each runs an action on jobs, and reports how many it failed for.

@@ -339,7 +339,7 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		"job?step=plan&open=all&id=" + id, "job?id=" + id + "&step=" + url.QueryEscape(evil), "job?id=" + id + "&shard=3&step=" + url.QueryEscape(evil),
 		"job?id=" + id + "&only=%3Cscript%3E&open=%3Cscript%3E&view=%3Cscript%3E&of=%3Cscript%3E",
 		"map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil),
-		"dead", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
+		"dead", "bulks", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
 		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
 		"deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start",
@@ -552,7 +552,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "retries.now" && do != "job.again" &&
+			if actions[do] == nil && do != "jobs.all" && do != "job.again" &&
 				do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)
 			}
@@ -562,27 +562,6 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		if !seen[do] {
 			t.Errorf("no page has a button for %s", do)
 		}
-	}
-}
-
-// A bulk action affects the jobs that were counted, and none submitted later.
-func TestBulk_HitsWhatItHasNamed(t *testing.T) {
-	n, at := serve(t)
-	if _, body := get(t, at+"bulk?do=retry&state=FAILURE"); !strings.Contains(body, "1 job will be retried") || !strings.Contains(body, "Retry 1</button>") {
-		t.Errorf("the question: %s", body)
-	}
-	if status, _ := get(t, at+"bulk?do=delete&state=RUNNING"); status != http.StatusNotFound {
-		t.Errorf("running jobs cannot be deleted: %d", status)
-	}
-	form := func(newest string) url.Values {
-		return url.Values{"do": {"jobs.all"}, "act": {"retry"}, "state": {"FAILURE"}, "jobs": {"1"}, "name": {newest}}
-	}
-	if status, _, _ := submit(t, at, "bulk?do=retry&state=FAILURE", form("00000000000000000000000000")); status != http.StatusSeeOther || len(n.done) > 0 {
-		t.Errorf("a job that came later: %d, %v", status, n.done)
-	}
-	if status, to, _ := submit(t, at, "bulk?do=retry&state=FAILURE", form(id)); status != http.StatusSeeOther ||
-		to != "jobs?state=FAILURE" || len(n.done) != 1 || n.done[0] != "retry "+id {
-		t.Errorf("%d to %s, %v", status, to, n.done)
 	}
 }
 

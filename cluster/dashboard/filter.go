@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -15,11 +16,12 @@ const timeField = "2006-01-02T15:04:05"
 type filter struct {
 	Namespace, State, Workflow string
 	Queue, Task, Partition     string
-	Text                       string // substring to search for
+	Text                       string // substring to search for, or NAME=VALUE for an attribute
+	Error, Fingerprint         string // as in apiv1.ListJobsRequest
 	Part                       string // ID of the parent job
 	Since, Until               string // as timeField
 	Time                       string // which of a job's times Since and Until apply to; see apiv1.JobTime
-	Errors                     bool
+	Errors, Delayed            bool
 }
 
 func filterOf(q url.Values) filter {
@@ -28,6 +30,7 @@ func filterOf(q url.Values) filter {
 		Namespace: q.Get("namespace"), State: strings.ToUpper(q.Get("state")), Workflow: typed("workflow"),
 		Queue: q.Get("queue"), Task: q.Get("task"), Partition: q.Get("partition"), Text: typed("text"), Part: typed("part"),
 		Since: typed("since"), Until: typed("until"), Time: strings.ToUpper(q.Get("time")), Errors: q.Get("errors") != "",
+		Error: typed("error"), Fingerprint: typed("fingerprint"), Delayed: q.Get("delayed") != "",
 	}
 }
 
@@ -37,6 +40,7 @@ func (f filter) Values() url.Values {
 	for name, value := range map[string]string{
 		"namespace": f.Namespace, "state": f.State, "workflow": f.Workflow, "queue": f.Queue, "task": f.Task, "partition": f.Partition,
 		"text": f.Text, "part": f.Part, "since": f.Since, "until": f.Until, "time": f.Time,
+		"error": f.Error, "fingerprint": f.Fingerprint,
 	} {
 		if value != "" {
 			q.Set(name, value)
@@ -44,6 +48,9 @@ func (f filter) Values() url.Values {
 	}
 	if f.Errors {
 		q.Set("errors", "1")
+	}
+	if f.Delayed {
+		q.Set("delayed", "1")
 	}
 	return q
 }
@@ -60,6 +67,35 @@ func (f filter) Address(page string, pairs ...string) string {
 // Narrowed reports whether the filter has more than a namespace and a state.
 func (f filter) Narrowed() bool {
 	return f != filter{Namespace: f.Namespace, State: f.State, Time: f.Time}
+}
+
+// attributeSearch matches a search for NAME=VALUE.
+var attributeSearch = regexp.MustCompile(`^([^\s"=]+)=(.+)$`)
+
+// ByAttribute reports whether the search is for an exact attribute. As a substring, customer=42
+// would also find customer 420, and offer to delete its jobs.
+func (f filter) ByAttribute() bool { return attributeSearch.MatchString(f.Text) }
+
+// request returns the filter as the API takes it, for a list or a bulk operation.
+func (f filter) request() (*apiv1.ListJobsRequest, error) {
+	times, err := f.times()
+	q := &apiv1.ListJobsRequest{
+		Namespace: f.Namespace, State: f.State, Workflow: f.Workflow, Queue: f.Queue, Task: f.Task,
+		Partition: f.Partition, Text: f.Text, PartOf: f.Part, Time: times, WithErrors: f.Errors,
+		Error: f.Error, Fingerprint: f.Fingerprint, Scheduled: f.Delayed,
+	}
+	if pair := attributeSearch.FindStringSubmatch(f.Text); pair != nil {
+		q.Text = ""
+		q.Where = map[string]string{pair[1]: pair[2]}
+	} else if unquoted := strings.Trim(f.Text, `"`); attributeSearch.MatchString(unquoted) {
+		q.Text = unquoted
+	}
+	return q, err
+}
+
+// countable reports whether the API can count the filter's jobs without reading them.
+func (f filter) countable() bool {
+	return f.Text == "" && f.Part == "" && f.Error == "" && f.Fingerprint == "" && !f.Delayed
 }
 
 // times returns nil if the filter has none.

@@ -24,7 +24,7 @@ var jobStates = []struct {
 // countsView is a row of links to the jobs of a filter, by state.
 type countsView struct {
 	Tabs    []tab
-	Counted bool // false for searches and child jobs, which cannot be counted
+	Counted bool // see filter.countable
 	Partial bool
 	Groups  []*apiv1.JobCounts
 	total   *apiv1.JobCounts
@@ -32,7 +32,7 @@ type countsView struct {
 
 // counts counts the jobs of a filter by state, and in groups unless by is "".
 func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsView, error) {
-	v := &countsView{Counted: f.Text == "" && f.Part == ""}
+	v := &countsView{Counted: f.countable()}
 	if v.Counted {
 		times, err := f.times()
 		if err != nil {
@@ -77,10 +77,10 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 		return nil, err
 	}
 	for _, do := range bulkOrder {
-		if len(v.Jobs) > 0 && slices.Contains(bulks[do].States, v.State) {
+		if len(v.Jobs) > 0 && bulks[do].offeredFor(v.filter) {
 			v.Bulks = append(v.Bulks, do)
 		}
-		if slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
+		if bulks[do].each != nil && slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
 			v.Selected = append(v.Selected, do)
 		}
 	}
@@ -121,26 +121,16 @@ type retriesView struct {
 	filter
 }
 
-func (d *dashboard) retryGroups(ctx context.Context, f filter, fingerprint string) (*retriesView, error) {
+func (d *dashboard) retryGroups(ctx context.Context, f filter) (*retriesView, error) {
 	res, err := call(ctx, d.api.ListRetries, &apiv1.ListRetriesRequest{
-		Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Fingerprint: fingerprint, Consistency: stale,
+		Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Consistency: stale,
 	})
 	return &retriesView{res, f}, err
 }
 
 func (d *dashboard) retries(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	defer state.timed()()
-	return d.retryGroups(ctx, filterOf(q), "")
-}
-
-// retryGroup ends the backoffs of the jobs that have one error.
-func (d *dashboard) retryGroup(ctx context.Context, form url.Values) (string, error) {
-	f := filterOf(form)
-	v, err := d.retryGroups(ctx, f, form.Get("name"))
-	if err != nil || len(v.GetGroups()) == 0 {
-		return "", err
-	}
-	return "", d.each(ctx, actions["job.now"], f.Namespace, v.GetGroups()[0].GetJobs())
+	return d.retryGroups(ctx, filterOf(q))
 }
 
 const (
@@ -168,14 +158,13 @@ func (f jobList) Back() int64 {
 // find lists up to limit jobs after a page token ("" starts at the newest). It returns a partial
 // list after timeout.
 func (d *dashboard) find(ctx context.Context, f filter, after string, limit int, timeout time.Duration) (jobList, error) {
-	times, err := f.times()
+	q, err := f.request()
 	if err != nil {
 		return jobList{}, err
 	}
-	q := &apiv1.ListJobsRequest{
-		Namespace: f.Namespace, State: f.State, Workflow: f.Workflow, Text: f.Text, PartOf: f.Part, PageToken: after, Consistency: stale,
-		Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: times, WithErrors: f.Errors, WithInput: limit <= maxRows,
-	}
+	q.PageToken = after
+	q.Consistency = stale
+	q.WithInput = limit <= maxRows
 	var all jobList
 	for end := time.Now().Add(timeout); ; {
 		q.PageSize = uint32(min(limit-len(all.Jobs), listPageSize))

@@ -3,7 +3,6 @@ package dashboard
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -24,18 +23,10 @@ func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetri
 	if r.Msg.GetNamespace() == "forbidden" {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("outside the token's scope"))
 	}
-	job := id
-	if r.Msg.GetFingerprint() != "" {
-		job = fmt.Sprintf("of %s in %s", r.Msg.GetFingerprint(), r.Msg.GetQueue())
-	}
 	return answer(&apiv1.ListRetriesResponse{Groups: []*apiv1.RetryGroup{{
-		Fingerprint: "ff", ErrorType: evil, Message: evil, Count: 1, Tasks: []string{evil}, Jobs: []string{job},
+		Fingerprint: "ff", ErrorType: evil, Message: evil, Count: 1, Tasks: []string{evil}, Jobs: []string{id},
+		Messages: []*apiv1.ErrorMessage{{Text: evil, Count: 2}, {Text: "status 410", Count: 1}},
 	}}})
-}
-
-func (n *node) RetryNow(_ context.Context, r *connect.Request[apiv1.RetryNowRequest]) (*connect.Response[apiv1.RetryNowResponse], error) {
-	n.done = append(n.done, "now "+r.Msg.GetId())
-	return answer(&apiv1.RetryNowResponse{})
 }
 
 func (n *node) GetHistory(context.Context, *connect.Request[apiv1.GetHistoryRequest]) (*connect.Response[apiv1.GetHistoryResponse], error) {
@@ -97,15 +88,6 @@ func TestBulk_Selection(t *testing.T) {
 	if status, to, _ := submit(t, at, "jobs", form); status != http.StatusSeeOther ||
 		to != "jobs?queue=mail&state=FAILURE" || !cmp.Equal(n.done, []string{"retry chosen"}) {
 		t.Errorf("%d to %s, %v", status, to, n.done)
-	}
-}
-
-func TestRetries_NowHitsItsGroup(t *testing.T) {
-	n, at := serve(t)
-	if status, _, _ := submit(t, at, "retries",
-		url.Values{"do": {"retries.now"}, "name": {"ff"}, "queue": {"mail"}}); status != http.StatusSeeOther ||
-		!cmp.Equal(n.done, []string{"now of ff in mail"}) {
-		t.Errorf("%d, %v", status, n.done)
 	}
 }
 

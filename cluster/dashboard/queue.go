@@ -53,7 +53,7 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 		return nil, err
 	}
 	v.Recent = totalOf(v.History.Totals, f.Queue, f.Task).GetTotal()
-	if v.Retries, err = d.retryGroups(ctx, f, ""); err != nil {
+	if v.Retries, err = d.retryGroups(ctx, f); err != nil {
 		return nil, err
 	}
 	v.Retries.Groups = firstOf(v.Retries.Groups, sectionRows).Rows

@@ -91,6 +91,9 @@ func setSchedule(ctx context.Context, api apiv1connect.FanfoldHandler, form url.
 	return address("schedule", "name", name, "namespace", ns), nil
 }
 
+// maxBackfillJobs limits the jobs that one form creates.
+const maxBackfillJobs = 10_000
+
 // backfill creates the jobs of a schedule's past runs, page by page.
 func backfill(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	from, err := timeValue(form, "from")
@@ -116,7 +119,7 @@ func backfill(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 			return "", nil
 		}
 		from = res.GetNextMs()
-		if created >= maxBulkJobs {
+		if created >= maxBackfillJobs {
 			return "", fmt.Errorf("%d jobs were created: when they have finished, continue from %s", created, time.UnixMilli(from).UTC().Format(time.DateTime))
 		}
 	}

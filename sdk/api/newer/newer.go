@@ -30,6 +30,9 @@ const sinceTopLevel = 6
 // sinceRequests is the first version that knows requests, and shared scopes of unique keys.
 const sinceRequests = 6
 
+// sinceErrorFilters is the first version that filters jobs by their error.
+const sinceErrorFilters = 8
+
 // node is the client of one node, with version checks.
 type node struct {
 	apiv1connect.FanfoldClient
@@ -162,6 +165,10 @@ func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRe
 	}
 	filtered = q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors()
 	if err := n.needVersion(ctx, sinceJobFilters, filtered, "lists of jobs by queue, task, fairness key, time or errors"); err != nil {
+		return nil, err
+	}
+	filtered = q.GetError() != "" || q.GetFingerprint() != ""
+	if err := n.needVersion(ctx, sinceErrorFilters, filtered, "lists of jobs by error"); err != nil {
 		return nil, err
 	}
 	return n.FanfoldClient.ListJobs(ctx, r)

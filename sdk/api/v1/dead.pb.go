@@ -802,6 +802,7 @@ type DeadGroup struct {
 	Newest        *DeadJob               `protobuf:"bytes,5,opt,name=newest,proto3" json:"newest,omitempty"`
 	Workflows     []string               `protobuf:"bytes,6,rep,name=workflows,proto3" json:"workflows,omitempty"` // at most 10
 	Queues        []string               `protobuf:"bytes,7,rep,name=queues,proto3" json:"queues,omitempty"`       // at most 10
+	Messages      []*ErrorMessage        `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -881,6 +882,13 @@ func (x *DeadGroup) GetWorkflows() []string {
 func (x *DeadGroup) GetQueues() []string {
 	if x != nil {
 		return x.Queues
+	}
+	return nil
+}
+
+func (x *DeadGroup) GetMessages() []*ErrorMessage {
+	if x != nil {
+		return x.Messages
 	}
 	return nil
 }
@@ -1579,7 +1587,7 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\x16ListDeadGroupsResponse\x12-\n" +
 	"\x06groups\x18\x01 \x03(\v2\x15.fanfold.v1.DeadGroupR\x06groups\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xd8\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x8e\x02\n" +
 	"\tDeadGroup\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x19\n" +
@@ -1587,7 +1595,8 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\alast_ms\x18\x04 \x01(\x03R\x06lastMs\x12+\n" +
 	"\x06newest\x18\x05 \x01(\v2\x13.fanfold.v1.DeadJobR\x06newest\x12\x1c\n" +
 	"\tworkflows\x18\x06 \x03(\tR\tworkflows\x12\x16\n" +
-	"\x06queues\x18\a \x03(\tR\x06queues\"\xf3\x01\n" +
+	"\x06queues\x18\a \x03(\tR\x06queues\x124\n" +
+	"\bmessages\x18\b \x03(\v2\x18.fanfold.v1.ErrorMessageR\bmessages\"\xf3\x01\n" +
 	"\x13StartRedriveRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12.\n" +
@@ -1670,6 +1679,7 @@ var file_v1_dead_proto_goTypes = []any{
 	(*DiscardJobRequest)(nil),      // 17: fanfold.v1.DiscardJobRequest
 	(*DiscardJobResponse)(nil),     // 18: fanfold.v1.DiscardJobResponse
 	(Consistency)(0),               // 19: fanfold.v1.Consistency
+	(*ErrorMessage)(nil),           // 20: fanfold.v1.ErrorMessage
 }
 var file_v1_dead_proto_depIdxs = []int32{
 	19, // 0: fanfold.v1.ListAttemptsRequest.consistency:type_name -> fanfold.v1.Consistency
@@ -1681,15 +1691,16 @@ var file_v1_dead_proto_depIdxs = []int32{
 	19, // 6: fanfold.v1.ListDeadGroupsRequest.consistency:type_name -> fanfold.v1.Consistency
 	9,  // 7: fanfold.v1.ListDeadGroupsResponse.groups:type_name -> fanfold.v1.DeadGroup
 	6,  // 8: fanfold.v1.DeadGroup.newest:type_name -> fanfold.v1.DeadJob
-	3,  // 9: fanfold.v1.StartRedriveRequest.filter:type_name -> fanfold.v1.DeadFilter
-	19, // 10: fanfold.v1.ListRedrivesRequest.consistency:type_name -> fanfold.v1.Consistency
-	16, // 11: fanfold.v1.ListRedrivesResponse.redrives:type_name -> fanfold.v1.Redrive
-	3,  // 12: fanfold.v1.Redrive.filter:type_name -> fanfold.v1.DeadFilter
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	20, // 9: fanfold.v1.DeadGroup.messages:type_name -> fanfold.v1.ErrorMessage
+	3,  // 10: fanfold.v1.StartRedriveRequest.filter:type_name -> fanfold.v1.DeadFilter
+	19, // 11: fanfold.v1.ListRedrivesRequest.consistency:type_name -> fanfold.v1.Consistency
+	16, // 12: fanfold.v1.ListRedrivesResponse.redrives:type_name -> fanfold.v1.Redrive
+	3,  // 13: fanfold.v1.Redrive.filter:type_name -> fanfold.v1.DeadFilter
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_v1_dead_proto_init() }

@@ -1416,15 +1416,20 @@ type ListJobsRequest struct {
 	Scheduled   bool        `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // only jobs that are waiting for their start time
 	// Only jobs that contain this text, ignoring case, in their ID, key, headers, schedule, batch,
 	// names or errors, or at the start of their input.
-	Text          string            `protobuf:"bytes,8,opt,name=text,proto3" json:"text,omitempty"`
-	Where         map[string]string `protobuf:"bytes,100,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only jobs with these search attributes
-	PartOf        string            `protobuf:"bytes,101,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                           // only child jobs of this job
-	Queue         string            `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // only jobs with a step in this queue
-	Task          string            `protobuf:"bytes,111,opt,name=task,proto3" json:"task,omitempty"`                                                                             // only jobs with a step that runs this task
-	Partition     string            `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                                                                   // only jobs with this fairness key
-	Time          *JobTime          `protobuf:"bytes,113,opt,name=time,proto3" json:"time,omitempty"`
-	WithErrors    bool              `protobuf:"varint,114,opt,name=with_errors,json=withErrors,proto3" json:"with_errors,omitempty"` // only jobs that have failed, or have had a failed attempt
-	WithInput     bool              `protobuf:"varint,115,opt,name=with_input,json=withInput,proto3" json:"with_input,omitempty"`    // set JobStatus.input_preview
+	Text       string            `protobuf:"bytes,8,opt,name=text,proto3" json:"text,omitempty"`
+	Where      map[string]string `protobuf:"bytes,100,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only jobs with these search attributes
+	PartOf     string            `protobuf:"bytes,101,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                           // only child jobs of this job
+	Queue      string            `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // only jobs with a step in this queue
+	Task       string            `protobuf:"bytes,111,opt,name=task,proto3" json:"task,omitempty"`                                                                             // only jobs with a step that runs this task
+	Partition  string            `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                                                                   // only jobs with this fairness key
+	Time       *JobTime          `protobuf:"bytes,113,opt,name=time,proto3" json:"time,omitempty"`
+	WithErrors bool              `protobuf:"varint,114,opt,name=with_errors,json=withErrors,proto3" json:"with_errors,omitempty"` // only jobs that have failed, or have had a failed attempt
+	WithInput  bool              `protobuf:"varint,115,opt,name=with_input,json=withInput,proto3" json:"with_input,omitempty"`    // set JobStatus.input_preview
+	// Only jobs whose error contains this text in "TYPE: MESSAGE", ignoring case. A * stands for any
+	// text, and a number matches only as a whole. The error of a job that has not failed is the last
+	// one of any task that has not succeeded.
+	Error         string `protobuf:"bytes,116,opt,name=error,proto3" json:"error,omitempty"`
+	Fingerprint   string `protobuf:"bytes,117,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only jobs whose error is in this group; see DeadJob
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1569,6 +1574,20 @@ func (x *ListJobsRequest) GetWithInput() bool {
 		return x.WithInput
 	}
 	return false
+}
+
+func (x *ListJobsRequest) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
 }
 
 type FindJobRequest struct {
@@ -7345,6 +7364,670 @@ func (x *NodeHashResponse) GetNodeId() string {
 	return ""
 }
 
+// BulkOperation is an action on the jobs that match a filter.
+type BulkOperation struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`  // CANCEL, RETRY_NOW, RETRY, REWIND, PAUSE, RESUME or DELETE
+	Filter *ListJobsRequest       `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`  // without namespace and paging
+	All    bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`       // required if the filter is empty, and only then allowed
+	From   string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // REWIND: as in RetryJobRequest
+	Resend bool                   `protobuf:"varint,5,opt,name=resend,proto3" json:"resend,omitempty"` // REWIND: as in RetryJobRequest
+	// From a PreviewBulkResponse: leave out the jobs that were submitted after that preview began.
+	Cutoff        int64 `protobuf:"varint,6,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BulkOperation) Reset() {
+	*x = BulkOperation{}
+	mi := &file_v1_fanfold_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BulkOperation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BulkOperation) ProtoMessage() {}
+
+func (x *BulkOperation) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BulkOperation.ProtoReflect.Descriptor instead.
+func (*BulkOperation) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *BulkOperation) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *BulkOperation) GetFilter() *ListJobsRequest {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *BulkOperation) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *BulkOperation) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *BulkOperation) GetResend() bool {
+	if x != nil {
+		return x.Resend
+	}
+	return false
+}
+
+func (x *BulkOperation) GetCutoff() int64 {
+	if x != nil {
+		return x.Cutoff
+	}
+	return 0
+}
+
+type StartBulkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ULID; if "", the server chooses one and the call is not safe to retry
+	Id            string         `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace     string         `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Operation     *BulkOperation `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
+	Jobs          uint32         `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`                         // the rate limit: this many jobs per period_ms
+	PeriodMs      int64          `protobuf:"varint,5,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // if both are 0: 5,000 jobs per second
+	Reason        string         `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                      // also recorded on the jobs that are canceled or paused
+	Expected      uint64         `protobuf:"varint,7,opt,name=expected,proto3" json:"expected,omitempty"`                 // the count of a preview, which is shown beside the progress
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartBulkRequest) Reset() {
+	*x = StartBulkRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartBulkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartBulkRequest) ProtoMessage() {}
+
+func (x *StartBulkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartBulkRequest.ProtoReflect.Descriptor instead.
+func (*StartBulkRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *StartBulkRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StartBulkRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *StartBulkRequest) GetOperation() *BulkOperation {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+func (x *StartBulkRequest) GetJobs() uint32 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *StartBulkRequest) GetPeriodMs() int64 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
+}
+
+func (x *StartBulkRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *StartBulkRequest) GetExpected() uint64 {
+	if x != nil {
+		return x.Expected
+	}
+	return 0
+}
+
+type StartBulkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Existing      bool                   `protobuf:"varint,2,opt,name=existing,proto3" json:"existing,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartBulkResponse) Reset() {
+	*x = StartBulkResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartBulkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartBulkResponse) ProtoMessage() {}
+
+func (x *StartBulkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartBulkResponse.ProtoReflect.Descriptor instead.
+func (*StartBulkResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *StartBulkResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StartBulkResponse) GetExisting() bool {
+	if x != nil {
+		return x.Existing
+	}
+	return false
+}
+
+func (x *StartBulkResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type PreviewBulkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Operation     *BulkOperation         `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`
+	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewBulkRequest) Reset() {
+	*x = PreviewBulkRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewBulkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewBulkRequest) ProtoMessage() {}
+
+func (x *PreviewBulkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewBulkRequest.ProtoReflect.Descriptor instead.
+func (*PreviewBulkRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *PreviewBulkRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PreviewBulkRequest) GetOperation() *BulkOperation {
+	if x != nil {
+		return x.Operation
+	}
+	return nil
+}
+
+func (x *PreviewBulkRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// PreviewBulkResponse covers a part of the jobs. Add up all pages.
+type PreviewBulkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workflows     []*BulkCount           `protobuf:"bytes,1,rep,name=workflows,proto3" json:"workflows,omitempty"`
+	Skipped       uint64                 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`   // jobs that match, but are in a state to which the action does not apply
+	Rejected      uint64                 `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"` // jobs for which the action is already known to be rejected
+	LastRejection string                 `protobuf:"bytes,4,opt,name=last_rejection,json=lastRejection,proto3" json:"last_rejection,omitempty"`
+	Cutoff        int64                  `protobuf:"varint,5,opt,name=cutoff,proto3" json:"cutoff,omitempty"` // for BulkOperation.cutoff, in later pages and in StartBulk
+	NextPageToken string                 `protobuf:"bytes,6,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewBulkResponse) Reset() {
+	*x = PreviewBulkResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewBulkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewBulkResponse) ProtoMessage() {}
+
+func (x *PreviewBulkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewBulkResponse.ProtoReflect.Descriptor instead.
+func (*PreviewBulkResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *PreviewBulkResponse) GetWorkflows() []*BulkCount {
+	if x != nil {
+		return x.Workflows
+	}
+	return nil
+}
+
+func (x *PreviewBulkResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *PreviewBulkResponse) GetRejected() uint64 {
+	if x != nil {
+		return x.Rejected
+	}
+	return 0
+}
+
+func (x *PreviewBulkResponse) GetLastRejection() string {
+	if x != nil {
+		return x.LastRejection
+	}
+	return ""
+}
+
+func (x *PreviewBulkResponse) GetCutoff() int64 {
+	if x != nil {
+		return x.Cutoff
+	}
+	return 0
+}
+
+func (x *PreviewBulkResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+type BulkCount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workflow      string                 `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	Jobs          uint64                 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Example       string                 `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BulkCount) Reset() {
+	*x = BulkCount{}
+	mi := &file_v1_fanfold_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BulkCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BulkCount) ProtoMessage() {}
+
+func (x *BulkCount) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BulkCount.ProtoReflect.Descriptor instead.
+func (*BulkCount) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{87}
+}
+
+func (x *BulkCount) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
+}
+
+func (x *BulkCount) GetJobs() uint64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *BulkCount) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
+type ListBulksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBulksRequest) Reset() {
+	*x = ListBulksRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[88]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBulksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBulksRequest) ProtoMessage() {}
+
+func (x *ListBulksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[88]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBulksRequest.ProtoReflect.Descriptor instead.
+func (*ListBulksRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{88}
+}
+
+func (x *ListBulksRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ListBulksRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+type ListBulksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bulks         []*BulkStatus          `protobuf:"bytes,1,rep,name=bulks,proto3" json:"bulks,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBulksResponse) Reset() {
+	*x = ListBulksResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[89]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBulksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBulksResponse) ProtoMessage() {}
+
+func (x *ListBulksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[89]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBulksResponse.ProtoReflect.Descriptor instead.
+func (*ListBulksResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{89}
+}
+
+func (x *ListBulksResponse) GetBulks() []*BulkStatus {
+	if x != nil {
+		return x.Bulks
+	}
+	return nil
+}
+
+func (x *ListBulksResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type BulkStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // RUNNING, DONE, STOPPED
+	Request       *StartBulkRequest      `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
+	Filter        string                 `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"` // the request's filter, for people
+	StartedMs     int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
+	EndedMs       int64                  `protobuf:"varint,6,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
+	Done          uint64                 `protobuf:"varint,7,opt,name=done,proto3" json:"done,omitempty"`
+	Rejected      uint64                 `protobuf:"varint,8,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	LastRejection string                 `protobuf:"bytes,9,opt,name=last_rejection,json=lastRejection,proto3" json:"last_rejection,omitempty"`
+	Waiting       string                 `protobuf:"bytes,10,opt,name=waiting,proto3" json:"waiting,omitempty"` // why the operation cannot continue for now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BulkStatus) Reset() {
+	*x = BulkStatus{}
+	mi := &file_v1_fanfold_proto_msgTypes[90]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BulkStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BulkStatus) ProtoMessage() {}
+
+func (x *BulkStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[90]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BulkStatus.ProtoReflect.Descriptor instead.
+func (*BulkStatus) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{90}
+}
+
+func (x *BulkStatus) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *BulkStatus) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *BulkStatus) GetRequest() *StartBulkRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *BulkStatus) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *BulkStatus) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
+func (x *BulkStatus) GetEndedMs() int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return 0
+}
+
+func (x *BulkStatus) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *BulkStatus) GetRejected() uint64 {
+	if x != nil {
+		return x.Rejected
+	}
+	return 0
+}
+
+func (x *BulkStatus) GetLastRejection() string {
+	if x != nil {
+		return x.LastRejection
+	}
+	return ""
+}
+
+func (x *BulkStatus) GetWaiting() string {
+	if x != nil {
+		return x.Waiting
+	}
+	return ""
+}
+
 var File_v1_fanfold_proto protoreflect.FileDescriptor
 
 const file_v1_fanfold_proto_rawDesc = "" +
@@ -7484,7 +8167,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tdiscarded\x18# \x01(\x04R\tdiscarded\x12!\n" +
 	"\fmax_parallel\x18Z \x01(\rR\vmaxParallel\x12\x1a\n" +
 	"\btolerate\x18[ \x01(\x04R\btolerate\x12\x1a\n" +
-	"\bfunction\x185 \x01(\bR\bfunction\"\xcc\x04\n" +
+	"\bfunction\x185 \x01(\bR\bfunction\"\x84\x05\n" +
 	"\x0fListJobsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
@@ -7504,7 +8187,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vwith_errors\x18r \x01(\bR\n" +
 	"withErrors\x12\x1d\n" +
 	"\n" +
-	"with_input\x18s \x01(\bR\twithInput\x1a8\n" +
+	"with_input\x18s \x01(\bR\twithInput\x12\x14\n" +
+	"\x05error\x18t \x01(\tR\x05error\x12 \n" +
+	"\vfingerprint\x18u \x01(\tR\vfingerprint\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -8036,7 +8721,62 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xc4A\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xb2\x01\n" +
+	"\rBulkOperation\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x123\n" +
+	"\x06filter\x18\x02 \x01(\v2\x1b.fanfold.v1.ListJobsRequestR\x06filter\x12\x10\n" +
+	"\x03all\x18\x03 \x01(\bR\x03all\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
+	"\x06resend\x18\x05 \x01(\bR\x06resend\x12\x16\n" +
+	"\x06cutoff\x18\x06 \x01(\x03R\x06cutoff\"\xde\x01\n" +
+	"\x10StartBulkRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x127\n" +
+	"\toperation\x18\x03 \x01(\v2\x19.fanfold.v1.BulkOperationR\toperation\x12\x12\n" +
+	"\x04jobs\x18\x04 \x01(\rR\x04jobs\x12\x1b\n" +
+	"\tperiod_ms\x18\x05 \x01(\x03R\bperiodMs\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
+	"\bexpected\x18\a \x01(\x04R\bexpected\"U\n" +
+	"\x11StartBulkResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x8a\x01\n" +
+	"\x12PreviewBulkRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x127\n" +
+	"\toperation\x18\x02 \x01(\v2\x19.fanfold.v1.BulkOperationR\toperation\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xe7\x01\n" +
+	"\x13PreviewBulkResponse\x123\n" +
+	"\tworkflows\x18\x01 \x03(\v2\x15.fanfold.v1.BulkCountR\tworkflows\x12\x18\n" +
+	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x1a\n" +
+	"\brejected\x18\x03 \x01(\x04R\brejected\x12%\n" +
+	"\x0elast_rejection\x18\x04 \x01(\tR\rlastRejection\x12\x16\n" +
+	"\x06cutoff\x18\x05 \x01(\x03R\x06cutoff\x12&\n" +
+	"\x0fnext_page_token\x18\x06 \x01(\tR\rnextPageToken\"U\n" +
+	"\tBulkCount\x12\x1a\n" +
+	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x18\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\"k\n" +
+	"\x10ListBulksRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"W\n" +
+	"\x11ListBulksResponse\x12,\n" +
+	"\x05bulks\x18\x01 \x03(\v2\x16.fanfold.v1.BulkStatusR\x05bulks\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xad\x02\n" +
+	"\n" +
+	"BulkStatus\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x126\n" +
+	"\arequest\x18\x03 \x01(\v2\x1c.fanfold.v1.StartBulkRequestR\arequest\x12\x16\n" +
+	"\x06filter\x18\x04 \x01(\tR\x06filter\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x05 \x01(\x03R\tstartedMs\x12\x19\n" +
+	"\bended_ms\x18\x06 \x01(\x03R\aendedMs\x12\x12\n" +
+	"\x04done\x18\a \x01(\x04R\x04done\x12\x1a\n" +
+	"\brejected\x18\b \x01(\x04R\brejected\x12%\n" +
+	"\x0elast_rejection\x18\t \x01(\tR\rlastRejection\x12\x18\n" +
+	"\awaiting\x18\n" +
+	" \x01(\tR\awaiting2\x8dD\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -8124,7 +8864,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eListDeadGroups\x12!.fanfold.v1.ListDeadGroupsRequest\x1a\".fanfold.v1.ListDeadGroupsResponse\x12Q\n" +
 	"\fStartRedrive\x12\x1f.fanfold.v1.StartRedriveRequest\x1a .fanfold.v1.StartRedriveResponse\x12N\n" +
 	"\vStopRedrive\x12\x1e.fanfold.v1.StopRedriveRequest\x1a\x1f.fanfold.v1.StopRedriveResponse\x12Q\n" +
-	"\fListRedrives\x12\x1f.fanfold.v1.ListRedrivesRequest\x1a .fanfold.v1.ListRedrivesResponse\x12K\n" +
+	"\fListRedrives\x12\x1f.fanfold.v1.ListRedrivesRequest\x1a .fanfold.v1.ListRedrivesResponse\x12H\n" +
+	"\tStartBulk\x12\x1c.fanfold.v1.StartBulkRequest\x1a\x1d.fanfold.v1.StartBulkResponse\x12N\n" +
+	"\vPreviewBulk\x12\x1e.fanfold.v1.PreviewBulkRequest\x1a\x1f.fanfold.v1.PreviewBulkResponse\x12H\n" +
+	"\tListBulks\x12\x1c.fanfold.v1.ListBulksRequest\x1a\x1d.fanfold.v1.ListBulksResponse\x12K\n" +
 	"\n" +
 	"DiscardJob\x12\x1d.fanfold.v1.DiscardJobRequest\x1a\x1e.fanfold.v1.DiscardJobResponse\x12N\n" +
 	"\vCreateBatch\x12\x1e.fanfold.v1.CreateBatchRequest\x1a\x1f.fanfold.v1.CreateBatchResponse\x12K\n" +
@@ -8142,7 +8885,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\rChangeWebhook\x12 .fanfold.v1.ChangeWebhookRequest\x1a!.fanfold.v1.ChangeWebhookResponse\x12Q\n" +
 	"\fListWebhooks\x12\x1f.fanfold.v1.ListWebhooksRequest\x1a .fanfold.v1.ListWebhooksResponse\x12W\n" +
 	"\x0eListDeliveries\x12!.fanfold.v1.ListDeliveriesRequest\x1a\".fanfold.v1.ListDeliveriesResponse\x12W\n" +
-	"\x0eReplayDelivery\x12!.fanfold.v1.ReplayDeliveryRequest\x1a\".fanfold.v1.ReplayDeliveryResponse\x12E\n" +
+	"\x0eReplayDelivery\x12!.fanfold.v1.ReplayDeliveryRequest\x1a\".fanfold.v1.ReplayDeliveryResponse\x12c\n" +
+	"\x12RetryDeliveriesNow\x12%.fanfold.v1.RetryDeliveriesNowRequest\x1a&.fanfold.v1.RetryDeliveriesNowResponse\x12E\n" +
 	"\bSaveTask\x12\x1b.fanfold.v1.SaveTaskRequest\x1a\x1c.fanfold.v1.SaveTaskResponse\x12B\n" +
 	"\aTellJob\x12\x1a.fanfold.v1.TellJobRequest\x1a\x1b.fanfold.v1.TellJobResponse\x12H\n" +
 	"\tKnownJobs\x12\x1c.fanfold.v1.KnownJobsRequest\x1a\x1d.fanfold.v1.KnownJobsResponse\x12H\n" +
@@ -8174,7 +8918,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -8258,285 +9002,296 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*HashStateResponse)(nil),          // 79: fanfold.v1.HashStateResponse
 	(*NodeHashRequest)(nil),            // 80: fanfold.v1.NodeHashRequest
 	(*NodeHashResponse)(nil),           // 81: fanfold.v1.NodeHashResponse
-	nil,                                // 82: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 83: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 84: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 85: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 86: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 87: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 88: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 89: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 90: fanfold.v1.TaskError
-	(Consistency)(0),                   // 91: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 92: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 93: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 94: fanfold.v1.Activity
-	(*Progress)(nil),                   // 95: fanfold.v1.Progress
-	(*Fence)(nil),                      // 96: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 97: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 98: fanfold.v1.LogLine
-	(*Value)(nil),                      // 99: fanfold.v1.Value
-	(*JournalStep)(nil),                // 100: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 101: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 102: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 103: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 104: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 105: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 106: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 107: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 108: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 109: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 110: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 111: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 112: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 113: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 114: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 115: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 116: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 117: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 118: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 119: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 120: fanfold.v1.GetWorkflowRequest
-	(*DeleteWorkflowRequest)(nil),      // 121: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 122: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 123: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 124: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 125: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 126: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 127: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 128: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 129: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 130: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 131: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 132: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 133: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 134: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 135: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 136: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 137: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 138: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 139: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 140: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 141: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 142: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 143: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 144: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 145: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 146: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 147: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 148: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 149: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 150: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 151: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 152: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 153: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 154: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 155: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 156: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 157: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 158: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 159: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 160: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 161: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 162: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 163: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 164: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 165: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 166: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 167: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 168: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 169: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 170: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 171: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 172: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 173: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 174: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 175: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 176: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 177: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 178: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 179: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 180: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 181: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 182: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 183: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 184: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 185: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 186: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 187: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 188: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 189: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 190: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 191: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 192: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 193: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 194: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 195: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 196: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 197: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 198: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 199: fanfold.v1.GetWorkflowResponse
-	(*DeleteWorkflowResponse)(nil),     // 200: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 201: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 202: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 203: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 204: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 205: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 206: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 207: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 208: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 209: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 210: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 211: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 212: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 213: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 214: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 215: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 216: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 217: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 218: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 219: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 220: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 221: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 222: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 223: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 224: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 225: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 226: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 227: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 228: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 229: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 230: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 231: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 232: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 233: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 234: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 235: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 236: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 237: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 238: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 239: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 240: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 241: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 242: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 243: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 244: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 245: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 246: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 247: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 248: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 249: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 250: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 251: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 252: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 253: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 254: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 255: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 256: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 257: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 258: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 259: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 260: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 261: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 262: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 263: fanfold.v1.PurgeRepliesResponse
+	(*BulkOperation)(nil),              // 82: fanfold.v1.BulkOperation
+	(*StartBulkRequest)(nil),           // 83: fanfold.v1.StartBulkRequest
+	(*StartBulkResponse)(nil),          // 84: fanfold.v1.StartBulkResponse
+	(*PreviewBulkRequest)(nil),         // 85: fanfold.v1.PreviewBulkRequest
+	(*PreviewBulkResponse)(nil),        // 86: fanfold.v1.PreviewBulkResponse
+	(*BulkCount)(nil),                  // 87: fanfold.v1.BulkCount
+	(*ListBulksRequest)(nil),           // 88: fanfold.v1.ListBulksRequest
+	(*ListBulksResponse)(nil),          // 89: fanfold.v1.ListBulksResponse
+	(*BulkStatus)(nil),                 // 90: fanfold.v1.BulkStatus
+	nil,                                // 91: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 92: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 93: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 94: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 95: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 96: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 97: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 98: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 99: fanfold.v1.TaskError
+	(Consistency)(0),                   // 100: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 101: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 102: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 103: fanfold.v1.Activity
+	(*Progress)(nil),                   // 104: fanfold.v1.Progress
+	(*Fence)(nil),                      // 105: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 106: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 107: fanfold.v1.LogLine
+	(*Value)(nil),                      // 108: fanfold.v1.Value
+	(*JournalStep)(nil),                // 109: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 110: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 111: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 112: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 113: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 114: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 115: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 116: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 117: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 118: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 119: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 120: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 121: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 122: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 123: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 124: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 125: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 126: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 127: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 128: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 129: fanfold.v1.GetWorkflowRequest
+	(*DeleteWorkflowRequest)(nil),      // 130: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 131: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 132: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 133: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 134: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 135: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 136: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 137: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 138: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 139: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 140: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 141: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 142: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 143: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 144: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 145: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 146: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 147: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 148: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 149: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 150: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 151: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 152: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 153: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 154: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 155: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 156: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 157: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 158: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 159: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 160: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 161: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 162: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 163: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 164: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 165: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 166: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 167: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 168: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 169: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 170: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 171: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 172: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 173: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 174: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 175: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 176: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 177: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 178: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 179: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 180: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 181: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 182: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 183: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 184: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 185: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 186: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 187: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 188: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 189: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 190: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 191: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 192: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 193: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 194: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 195: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 196: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 197: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 198: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 199: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 200: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 201: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 202: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 203: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 204: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 205: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 206: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 207: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 208: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 209: fanfold.v1.GetWorkflowResponse
+	(*DeleteWorkflowResponse)(nil),     // 210: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 211: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 212: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 213: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 214: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 215: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 216: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 217: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 218: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 219: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 220: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 221: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 222: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 223: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 224: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 225: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 226: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 227: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 228: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 229: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 230: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 231: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 232: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 233: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 234: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 235: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 236: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 237: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 238: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 239: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 240: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 241: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 242: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 243: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 244: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 245: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 246: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 247: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 248: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 249: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 250: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 251: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 252: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 253: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 254: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 255: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 256: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 257: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 258: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 259: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 260: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 261: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 262: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 263: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 264: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 265: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 266: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 267: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 268: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 269: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 270: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 271: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 272: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 273: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 274: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	88,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	97,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	89,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	98,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	90,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	99,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	89,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	90,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	90,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	91,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	98,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	99,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	99,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	100, // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	92,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	90,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	101, // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	99,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	82,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	91,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	93,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	83,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	94,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	90,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	95,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	96,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	91,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	84,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	97,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	102, // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	92,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	103, // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	99,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	104, // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	105, // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	100, // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	93,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	106, // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	12,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	91,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	100, // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	21,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	90,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	95,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	96,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	99,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	104, // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	105, // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	36,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
 	53,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	91,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	100, // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	41,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	44,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	95,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	104, // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	42,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
 	51,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
 	42,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
 	41,  // 43: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	96,  // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	105, // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
 	37,  // 45: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	96,  // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	96,  // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	96,  // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	105, // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	105, // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	105, // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	36,  // 49: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	98,  // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	96,  // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	107, // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	105, // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	42,  // 52: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	43,  // 53: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	85,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	96,  // 55: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	94,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	105, // 55: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	36,  // 56: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	99,  // 57: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	108, // 57: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	45,  // 58: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	7,   // 59: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	100, // 60: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	90,  // 61: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	109, // 60: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	99,  // 61: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	52,  // 62: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
 	47,  // 63: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	48,  // 64: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	49,  // 65: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	50,  // 66: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	96,  // 67: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	96,  // 68: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	105, // 67: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	105, // 68: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	36,  // 69: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	86,  // 70: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	95,  // 70: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
 	6,   // 71: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	101, // 72: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	96,  // 73: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	96,  // 74: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	96,  // 75: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	110, // 72: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	105, // 73: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	105, // 74: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	105, // 75: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
 	36,  // 76: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
 	52,  // 77: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
 	7,   // 78: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	99,  // 79: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	102, // 80: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	99,  // 81: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	90,  // 82: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	103, // 83: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	102, // 84: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	91,  // 85: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	108, // 79: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	111, // 80: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	108, // 81: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	99,  // 82: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	112, // 83: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	111, // 84: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	100, // 85: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	56,  // 86: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	42,  // 87: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	42,  // 88: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	43,  // 89: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	87,  // 90: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	96,  // 90: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	42,  // 91: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	104, // 92: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	91,  // 93: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	105, // 94: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	113, // 92: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	100, // 93: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	114, // 94: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
 	68,  // 95: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
 	69,  // 96: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
 	60,  // 97: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
@@ -8546,225 +9301,240 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	63,  // 101: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
 	66,  // 102: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
 	67,  // 103: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	0,   // 104: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 105: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 106: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 107: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 108: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	15,  // 109: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	106, // 110: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	107, // 111: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	108, // 112: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	109, // 113: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	19,  // 114: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	22,  // 115: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	24,  // 116: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	26,  // 117: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	110, // 118: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	28,  // 119: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	111, // 120: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	112, // 121: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	113, // 122: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	114, // 123: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	115, // 124: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	116, // 125: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	117, // 126: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	118, // 127: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	119, // 128: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	120, // 129: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	121, // 130: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	122, // 131: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	123, // 132: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	124, // 133: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 134: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	125, // 135: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 136: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 137: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 138: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 139: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 140: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 141: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 142: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	54,  // 143: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	57,  // 144: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	59,  // 145: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	70,  // 146: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	72,  // 147: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	74,  // 148: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	76,  // 149: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	78,  // 150: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	80,  // 151: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	126, // 152: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	127, // 153: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	128, // 154: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	129, // 155: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	130, // 156: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	131, // 157: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	132, // 158: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	133, // 159: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	134, // 160: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	135, // 161: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	136, // 162: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	137, // 163: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	138, // 164: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	139, // 165: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	140, // 166: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	141, // 167: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	142, // 168: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	143, // 169: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	144, // 170: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	145, // 171: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	146, // 172: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	147, // 173: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	148, // 174: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	149, // 175: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	150, // 176: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	151, // 177: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	152, // 178: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	153, // 179: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	154, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	155, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	156, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	157, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	158, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	159, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	160, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	161, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	162, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	163, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	164, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	165, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	166, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	167, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	168, // 194: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	169, // 195: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	170, // 196: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	171, // 197: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	172, // 198: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	173, // 199: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	174, // 200: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	175, // 201: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	176, // 202: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	177, // 203: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	178, // 204: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	179, // 205: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	180, // 206: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	181, // 207: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	182, // 208: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	183, // 209: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	184, // 210: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 211: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 212: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 213: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 214: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 215: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 216: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	185, // 217: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	186, // 218: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	187, // 219: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	188, // 220: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 221: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 222: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 223: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 224: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	189, // 225: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 226: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	190, // 227: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	191, // 228: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	192, // 229: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	193, // 230: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	194, // 231: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	195, // 232: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	196, // 233: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	197, // 234: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	198, // 235: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	199, // 236: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	200, // 237: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	201, // 238: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	202, // 239: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	203, // 240: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 241: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	204, // 242: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 243: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 244: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 245: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	46,  // 246: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	46,  // 247: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	46,  // 248: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 249: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	55,  // 250: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	58,  // 251: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	62,  // 252: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	71,  // 253: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	73,  // 254: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	75,  // 255: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	77,  // 256: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	79,  // 257: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	81,  // 258: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	205, // 259: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	206, // 260: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	207, // 261: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	208, // 262: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	209, // 263: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	210, // 264: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	211, // 265: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	212, // 266: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	213, // 267: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	214, // 268: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	215, // 269: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	216, // 270: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	217, // 271: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	218, // 272: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	219, // 273: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	220, // 274: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	221, // 275: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	222, // 276: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	223, // 277: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	224, // 278: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	225, // 279: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	226, // 280: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	227, // 281: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	228, // 282: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	229, // 283: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	230, // 284: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	231, // 285: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	232, // 286: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	233, // 287: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	234, // 288: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	235, // 289: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	236, // 290: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	237, // 291: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	238, // 292: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	239, // 293: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	240, // 294: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	241, // 295: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	242, // 296: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	243, // 297: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	244, // 298: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	245, // 299: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	246, // 300: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	247, // 301: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	248, // 302: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	249, // 303: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	250, // 304: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	251, // 305: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	252, // 306: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	253, // 307: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	254, // 308: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	255, // 309: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	256, // 310: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	257, // 311: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	258, // 312: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	259, // 313: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	260, // 314: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	261, // 315: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	262, // 316: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	263, // 317: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	211, // [211:318] is the sub-list for method output_type
-	104, // [104:211] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	15,  // 104: fanfold.v1.BulkOperation.filter:type_name -> fanfold.v1.ListJobsRequest
+	82,  // 105: fanfold.v1.StartBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
+	82,  // 106: fanfold.v1.PreviewBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
+	87,  // 107: fanfold.v1.PreviewBulkResponse.workflows:type_name -> fanfold.v1.BulkCount
+	100, // 108: fanfold.v1.ListBulksRequest.consistency:type_name -> fanfold.v1.Consistency
+	90,  // 109: fanfold.v1.ListBulksResponse.bulks:type_name -> fanfold.v1.BulkStatus
+	83,  // 110: fanfold.v1.BulkStatus.request:type_name -> fanfold.v1.StartBulkRequest
+	0,   // 111: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 112: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 113: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 114: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 115: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	15,  // 116: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	115, // 117: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	116, // 118: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	117, // 119: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	118, // 120: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 121: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 122: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 123: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 124: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	119, // 125: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 126: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	120, // 127: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	121, // 128: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	122, // 129: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	123, // 130: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	124, // 131: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	125, // 132: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	126, // 133: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	127, // 134: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	128, // 135: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	129, // 136: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	130, // 137: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	131, // 138: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	132, // 139: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	133, // 140: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 141: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	134, // 142: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 143: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 144: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 145: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 146: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 147: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 148: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 149: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	54,  // 150: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	57,  // 151: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	59,  // 152: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	70,  // 153: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	72,  // 154: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	74,  // 155: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	76,  // 156: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	78,  // 157: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	80,  // 158: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	135, // 159: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	136, // 160: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	137, // 161: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	138, // 162: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	139, // 163: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	140, // 164: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	141, // 165: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	142, // 166: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	143, // 167: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	144, // 168: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	145, // 169: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	146, // 170: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	147, // 171: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	148, // 172: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	149, // 173: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	150, // 174: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	151, // 175: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	152, // 176: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	153, // 177: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	154, // 178: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	155, // 179: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	156, // 180: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	157, // 181: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	158, // 182: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	159, // 183: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	160, // 184: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	161, // 185: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	162, // 186: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	83,  // 187: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	85,  // 188: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	88,  // 189: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	163, // 190: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	164, // 191: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	165, // 192: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	166, // 193: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	167, // 194: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	168, // 195: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	169, // 196: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	170, // 197: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	171, // 198: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	172, // 199: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	173, // 200: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	174, // 201: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	175, // 202: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	176, // 203: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	177, // 204: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	178, // 205: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	179, // 206: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	180, // 207: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	181, // 208: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	182, // 209: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	183, // 210: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	184, // 211: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	185, // 212: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	186, // 213: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	187, // 214: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	188, // 215: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	189, // 216: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	190, // 217: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	191, // 218: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	192, // 219: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	193, // 220: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	194, // 221: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 222: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 223: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 224: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 225: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 226: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 227: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	195, // 228: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	196, // 229: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	197, // 230: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	198, // 231: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 232: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 233: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 234: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 235: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	199, // 236: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 237: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	200, // 238: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	201, // 239: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	202, // 240: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	203, // 241: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	204, // 242: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	205, // 243: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	206, // 244: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	207, // 245: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	208, // 246: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	209, // 247: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	210, // 248: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	211, // 249: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	212, // 250: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	213, // 251: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 252: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	214, // 253: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 254: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 255: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 256: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	46,  // 257: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	46,  // 258: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	46,  // 259: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 260: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	55,  // 261: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	58,  // 262: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	62,  // 263: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	71,  // 264: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	73,  // 265: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	75,  // 266: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	77,  // 267: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	79,  // 268: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	81,  // 269: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	215, // 270: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	216, // 271: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	217, // 272: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	218, // 273: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	219, // 274: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	220, // 275: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	221, // 276: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	222, // 277: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	223, // 278: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	224, // 279: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	225, // 280: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	226, // 281: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	227, // 282: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	228, // 283: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	229, // 284: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	230, // 285: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	231, // 286: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	232, // 287: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	233, // 288: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	234, // 289: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	235, // 290: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	236, // 291: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	237, // 292: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	238, // 293: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	239, // 294: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	240, // 295: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	241, // 296: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	242, // 297: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	84,  // 298: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	86,  // 299: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	89,  // 300: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	243, // 301: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	244, // 302: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	245, // 303: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	246, // 304: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	247, // 305: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	248, // 306: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	249, // 307: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	250, // 308: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	251, // 309: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	252, // 310: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	253, // 311: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	254, // 312: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	255, // 313: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	256, // 314: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	257, // 315: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	258, // 316: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	259, // 317: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	260, // 318: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	261, // 319: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	262, // 320: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	263, // 321: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	264, // 322: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	265, // 323: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	266, // 324: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	267, // 325: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	268, // 326: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	269, // 327: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	270, // 328: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	271, // 329: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	272, // 330: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	273, // 331: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	274, // 332: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	222, // [222:333] is the sub-list for method output_type
+	111, // [111:222] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -8807,7 +9577,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   88,
+			NumMessages:   97,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -726,6 +726,61 @@ func (x *TaskError) GetCause() string {
 	return ""
 }
 
+// ErrorMessage is one of the distinct messages of an error group, which lists the most frequent
+// first. If there are too many, a * replaces the parts that vary most, such as IDs. The text can be
+// used as ListJobsRequest.error.
+type ErrorMessage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErrorMessage) Reset() {
+	*x = ErrorMessage{}
+	mi := &file_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErrorMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErrorMessage) ProtoMessage() {}
+
+func (x *ErrorMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErrorMessage.ProtoReflect.Descriptor instead.
+func (*ErrorMessage) Descriptor() ([]byte, []int) {
+	return file_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ErrorMessage) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *ErrorMessage) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 var File_v1_job_proto protoreflect.FileDescriptor
 
 const file_v1_job_proto_rawDesc = "" +
@@ -797,7 +852,10 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12\x18\n" +
 	"\adetails\x18\x06 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause*_\n" +
+	"\x05cause\x18\a \x01(\tR\x05cause\"8\n" +
+	"\fErrorMessage\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -816,28 +874,29 @@ func file_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_v1_job_proto_goTypes = []any{
-	(Consistency)(0),   // 0: fanfold.v1.Consistency
-	(*ErrorInfo)(nil),  // 1: fanfold.v1.ErrorInfo
-	(*Value)(nil),      // 2: fanfold.v1.Value
-	(*Blob)(nil),       // 3: fanfold.v1.Blob
-	(*Job)(nil),        // 4: fanfold.v1.Job
-	(*JobSignal)(nil),  // 5: fanfold.v1.JobSignal
-	(*JobOptions)(nil), // 6: fanfold.v1.JobOptions
-	(*TaskError)(nil),  // 7: fanfold.v1.TaskError
-	nil,                // 8: fanfold.v1.JobOptions.HeadersEntry
-	nil,                // 9: fanfold.v1.JobOptions.AttributesEntry
-	(*Unique)(nil),     // 10: fanfold.v1.Unique
+	(Consistency)(0),     // 0: fanfold.v1.Consistency
+	(*ErrorInfo)(nil),    // 1: fanfold.v1.ErrorInfo
+	(*Value)(nil),        // 2: fanfold.v1.Value
+	(*Blob)(nil),         // 3: fanfold.v1.Blob
+	(*Job)(nil),          // 4: fanfold.v1.Job
+	(*JobSignal)(nil),    // 5: fanfold.v1.JobSignal
+	(*JobOptions)(nil),   // 6: fanfold.v1.JobOptions
+	(*TaskError)(nil),    // 7: fanfold.v1.TaskError
+	(*ErrorMessage)(nil), // 8: fanfold.v1.ErrorMessage
+	nil,                  // 9: fanfold.v1.JobOptions.HeadersEntry
+	nil,                  // 10: fanfold.v1.JobOptions.AttributesEntry
+	(*Unique)(nil),       // 11: fanfold.v1.Unique
 }
 var file_v1_job_proto_depIdxs = []int32{
 	3,  // 0: fanfold.v1.Value.blob:type_name -> fanfold.v1.Blob
 	2,  // 1: fanfold.v1.Job.input:type_name -> fanfold.v1.Value
 	6,  // 2: fanfold.v1.Job.options:type_name -> fanfold.v1.JobOptions
 	5,  // 3: fanfold.v1.Job.signal:type_name -> fanfold.v1.JobSignal
-	10, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
-	8,  // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
-	9,  // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
+	11, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
+	9,  // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
+	10, // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
 	7,  // [7:7] is the sub-list for method output_type
 	7,  // [7:7] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
@@ -857,7 +916,7 @@ func file_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_job_proto_rawDesc), len(file_v1_job_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

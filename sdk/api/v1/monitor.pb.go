@@ -630,6 +630,7 @@ type RetryGroup struct {
 	MaxAttempt    uint32                 `protobuf:"varint,6,opt,name=max_attempt,json=maxAttempt,proto3" json:"max_attempt,omitempty"` // the highest number of failed attempts
 	Tasks         []string               `protobuf:"bytes,7,rep,name=tasks,proto3" json:"tasks,omitempty"`                              // at most 10
 	Jobs          []string               `protobuf:"bytes,8,rep,name=jobs,proto3" json:"jobs,omitempty"`                                // newest first; at most 3 unless the group was requested
+	Messages      []*ErrorMessage        `protobuf:"bytes,9,rep,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +717,13 @@ func (x *RetryGroup) GetTasks() []string {
 func (x *RetryGroup) GetJobs() []string {
 	if x != nil {
 		return x.Jobs
+	}
+	return nil
+}
+
+func (x *RetryGroup) GetMessages() []*ErrorMessage {
+	if x != nil {
+		return x.Messages
 	}
 	return nil
 }
@@ -1820,7 +1828,7 @@ const file_v1_monitor_proto_rawDesc = "" +
 	"\x13ListRetriesResponse\x12.\n" +
 	"\x06groups\x18\x01 \x03(\v2\x16.fanfold.v1.RetryGroupR\x06groups\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xe1\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x97\x02\n" +
 	"\n" +
 	"RetryGroup\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\x12\x1d\n" +
@@ -1832,7 +1840,8 @@ const file_v1_monitor_proto_rawDesc = "" +
 	"\vmax_attempt\x18\x06 \x01(\rR\n" +
 	"maxAttempt\x12\x14\n" +
 	"\x05tasks\x18\a \x03(\tR\x05tasks\x12\x12\n" +
-	"\x04jobs\x18\b \x03(\tR\x04jobs\"?\n" +
+	"\x04jobs\x18\b \x03(\tR\x04jobs\x124\n" +
+	"\bmessages\x18\t \x03(\v2\x18.fanfold.v1.ErrorMessageR\bmessages\"?\n" +
 	"\x0fRetryNowRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\">\n" +
@@ -1961,6 +1970,7 @@ var file_v1_monitor_proto_goTypes = []any{
 	nil,                          // 21: fanfold.v1.JobCounts.StatesEntry
 	(*Limit)(nil),                // 22: fanfold.v1.Limit
 	(Consistency)(0),             // 23: fanfold.v1.Consistency
+	(*ErrorMessage)(nil),         // 24: fanfold.v1.ErrorMessage
 }
 var file_v1_monitor_proto_depIdxs = []int32{
 	22, // 0: fanfold.v1.Activity.limit:type_name -> fanfold.v1.Limit
@@ -1971,19 +1981,20 @@ var file_v1_monitor_proto_depIdxs = []int32{
 	21, // 5: fanfold.v1.JobCounts.states:type_name -> fanfold.v1.JobCounts.StatesEntry
 	23, // 6: fanfold.v1.ListRetriesRequest.consistency:type_name -> fanfold.v1.Consistency
 	7,  // 7: fanfold.v1.ListRetriesResponse.groups:type_name -> fanfold.v1.RetryGroup
-	12, // 8: fanfold.v1.GetHistoryResponse.points:type_name -> fanfold.v1.HistoryPoint
-	13, // 9: fanfold.v1.GetHistoryResponse.marks:type_name -> fanfold.v1.HistoryMark
-	14, // 10: fanfold.v1.GetHistoryResponse.totals:type_name -> fanfold.v1.HistoryTotal
-	12, // 11: fanfold.v1.HistoryTotal.total:type_name -> fanfold.v1.HistoryPoint
-	13, // 12: fanfold.v1.HistoryTotal.version:type_name -> fanfold.v1.HistoryMark
-	18, // 13: fanfold.v1.ListProblemsResponse.problems:type_name -> fanfold.v1.Problem
-	19, // 14: fanfold.v1.ListProblemsResponse.lost_workers:type_name -> fanfold.v1.LostWorker
-	20, // 15: fanfold.v1.LostWorker.tasks:type_name -> fanfold.v1.LostTask
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	24, // 8: fanfold.v1.RetryGroup.messages:type_name -> fanfold.v1.ErrorMessage
+	12, // 9: fanfold.v1.GetHistoryResponse.points:type_name -> fanfold.v1.HistoryPoint
+	13, // 10: fanfold.v1.GetHistoryResponse.marks:type_name -> fanfold.v1.HistoryMark
+	14, // 11: fanfold.v1.GetHistoryResponse.totals:type_name -> fanfold.v1.HistoryTotal
+	12, // 12: fanfold.v1.HistoryTotal.total:type_name -> fanfold.v1.HistoryPoint
+	13, // 13: fanfold.v1.HistoryTotal.version:type_name -> fanfold.v1.HistoryMark
+	18, // 14: fanfold.v1.ListProblemsResponse.problems:type_name -> fanfold.v1.Problem
+	19, // 15: fanfold.v1.ListProblemsResponse.lost_workers:type_name -> fanfold.v1.LostWorker
+	20, // 16: fanfold.v1.LostWorker.tasks:type_name -> fanfold.v1.LostTask
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_v1_monitor_proto_init() }

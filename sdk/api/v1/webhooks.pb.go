@@ -1343,6 +1343,110 @@ func (x *ReplayDeliveryResponse) GetIndex() uint64 {
 	return 0
 }
 
+type RetryDeliveriesNowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Endpoint      string                 `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryDeliveriesNowRequest) Reset() {
+	*x = RetryDeliveriesNowRequest{}
+	mi := &file_v1_webhooks_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryDeliveriesNowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryDeliveriesNowRequest) ProtoMessage() {}
+
+func (x *RetryDeliveriesNowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_webhooks_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryDeliveriesNowRequest.ProtoReflect.Descriptor instead.
+func (*RetryDeliveriesNowRequest) Descriptor() ([]byte, []int) {
+	return file_v1_webhooks_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RetryDeliveriesNowRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *RetryDeliveriesNowRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+type RetryDeliveriesNowResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deliveries    uint32                 `protobuf:"varint,1,opt,name=deliveries,proto3" json:"deliveries,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryDeliveriesNowResponse) Reset() {
+	*x = RetryDeliveriesNowResponse{}
+	mi := &file_v1_webhooks_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryDeliveriesNowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryDeliveriesNowResponse) ProtoMessage() {}
+
+func (x *RetryDeliveriesNowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_webhooks_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryDeliveriesNowResponse.ProtoReflect.Descriptor instead.
+func (*RetryDeliveriesNowResponse) Descriptor() ([]byte, []int) {
+	return file_v1_webhooks_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *RetryDeliveriesNowResponse) GetDeliveries() uint32 {
+	if x != nil {
+		return x.Deliveries
+	}
+	return 0
+}
+
+func (x *RetryDeliveriesNowResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 var File_v1_webhooks_proto protoreflect.FileDescriptor
 
 const file_v1_webhooks_proto_rawDesc = "" +
@@ -1470,6 +1574,14 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\"J\n" +
 	"\x16ReplayDeliveryResponse\x12\x1a\n" +
 	"\breplayed\x18\x01 \x01(\rR\breplayed\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"U\n" +
+	"\x19RetryDeliveriesNowRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bendpoint\x18\x02 \x01(\tR\bendpoint\"R\n" +
+	"\x1aRetryDeliveriesNowResponse\x12\x1e\n" +
+	"\n" +
+	"deliveries\x18\x01 \x01(\rR\n" +
+	"deliveries\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05indexB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
@@ -1484,39 +1596,41 @@ func file_v1_webhooks_proto_rawDescGZIP() []byte {
 	return file_v1_webhooks_proto_rawDescData
 }
 
-var file_v1_webhooks_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_v1_webhooks_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_v1_webhooks_proto_goTypes = []any{
-	(*WebhookName)(nil),            // 0: fanfold.v1.WebhookName
-	(*WebhookSource)(nil),          // 1: fanfold.v1.WebhookSource
-	(*WebhookEndpoint)(nil),        // 2: fanfold.v1.WebhookEndpoint
-	(*SetWebhookRequest)(nil),      // 3: fanfold.v1.SetWebhookRequest
-	(*SetWebhookResponse)(nil),     // 4: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookRequest)(nil),   // 5: fanfold.v1.ChangeWebhookRequest
-	(*ChangeWebhookResponse)(nil),  // 6: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksRequest)(nil),    // 7: fanfold.v1.ListWebhooksRequest
-	(*ListWebhooksResponse)(nil),   // 8: fanfold.v1.ListWebhooksResponse
-	(*WebhookSourceStatus)(nil),    // 9: fanfold.v1.WebhookSourceStatus
-	(*WebhookEndpointStatus)(nil),  // 10: fanfold.v1.WebhookEndpointStatus
-	(*ListDeliveriesRequest)(nil),  // 11: fanfold.v1.ListDeliveriesRequest
-	(*ListDeliveriesResponse)(nil), // 12: fanfold.v1.ListDeliveriesResponse
-	(*Delivery)(nil),               // 13: fanfold.v1.Delivery
-	(*ReplayDeliveryRequest)(nil),  // 14: fanfold.v1.ReplayDeliveryRequest
-	(*ReplayDeliveryResponse)(nil), // 15: fanfold.v1.ReplayDeliveryResponse
-	(*JobOptions)(nil),             // 16: fanfold.v1.JobOptions
-	(Consistency)(0),               // 17: fanfold.v1.Consistency
+	(*WebhookName)(nil),                // 0: fanfold.v1.WebhookName
+	(*WebhookSource)(nil),              // 1: fanfold.v1.WebhookSource
+	(*WebhookEndpoint)(nil),            // 2: fanfold.v1.WebhookEndpoint
+	(*SetWebhookRequest)(nil),          // 3: fanfold.v1.SetWebhookRequest
+	(*SetWebhookResponse)(nil),         // 4: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookRequest)(nil),       // 5: fanfold.v1.ChangeWebhookRequest
+	(*ChangeWebhookResponse)(nil),      // 6: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksRequest)(nil),        // 7: fanfold.v1.ListWebhooksRequest
+	(*ListWebhooksResponse)(nil),       // 8: fanfold.v1.ListWebhooksResponse
+	(*WebhookSourceStatus)(nil),        // 9: fanfold.v1.WebhookSourceStatus
+	(*WebhookEndpointStatus)(nil),      // 10: fanfold.v1.WebhookEndpointStatus
+	(*ListDeliveriesRequest)(nil),      // 11: fanfold.v1.ListDeliveriesRequest
+	(*ListDeliveriesResponse)(nil),     // 12: fanfold.v1.ListDeliveriesResponse
+	(*Delivery)(nil),                   // 13: fanfold.v1.Delivery
+	(*ReplayDeliveryRequest)(nil),      // 14: fanfold.v1.ReplayDeliveryRequest
+	(*ReplayDeliveryResponse)(nil),     // 15: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowRequest)(nil),  // 16: fanfold.v1.RetryDeliveriesNowRequest
+	(*RetryDeliveriesNowResponse)(nil), // 17: fanfold.v1.RetryDeliveriesNowResponse
+	(*JobOptions)(nil),                 // 18: fanfold.v1.JobOptions
+	(Consistency)(0),                   // 19: fanfold.v1.Consistency
 }
 var file_v1_webhooks_proto_depIdxs = []int32{
-	16, // 0: fanfold.v1.WebhookSource.options:type_name -> fanfold.v1.JobOptions
+	18, // 0: fanfold.v1.WebhookSource.options:type_name -> fanfold.v1.JobOptions
 	0,  // 1: fanfold.v1.SetWebhookRequest.name:type_name -> fanfold.v1.WebhookName
 	1,  // 2: fanfold.v1.SetWebhookRequest.source:type_name -> fanfold.v1.WebhookSource
 	2,  // 3: fanfold.v1.SetWebhookRequest.endpoint:type_name -> fanfold.v1.WebhookEndpoint
 	0,  // 4: fanfold.v1.ChangeWebhookRequest.name:type_name -> fanfold.v1.WebhookName
-	17, // 5: fanfold.v1.ListWebhooksRequest.consistency:type_name -> fanfold.v1.Consistency
+	19, // 5: fanfold.v1.ListWebhooksRequest.consistency:type_name -> fanfold.v1.Consistency
 	9,  // 6: fanfold.v1.ListWebhooksResponse.sources:type_name -> fanfold.v1.WebhookSourceStatus
 	10, // 7: fanfold.v1.ListWebhooksResponse.endpoints:type_name -> fanfold.v1.WebhookEndpointStatus
 	1,  // 8: fanfold.v1.WebhookSourceStatus.source:type_name -> fanfold.v1.WebhookSource
 	2,  // 9: fanfold.v1.WebhookEndpointStatus.endpoint:type_name -> fanfold.v1.WebhookEndpoint
-	17, // 10: fanfold.v1.ListDeliveriesRequest.consistency:type_name -> fanfold.v1.Consistency
+	19, // 10: fanfold.v1.ListDeliveriesRequest.consistency:type_name -> fanfold.v1.Consistency
 	13, // 11: fanfold.v1.ListDeliveriesResponse.deliveries:type_name -> fanfold.v1.Delivery
 	12, // [12:12] is the sub-list for method output_type
 	12, // [12:12] is the sub-list for method input_type
@@ -1541,7 +1655,7 @@ func file_v1_webhooks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_webhooks_proto_rawDesc), len(file_v1_webhooks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strconv"
 
+	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -100,12 +100,9 @@ func ParseDeadFilter(f *apiv1.DeadFilter) (*fsmpb.DeadFilter, error) {
 		Workflow: f.GetWorkflow(), Queue: f.GetQueue(), ErrorType: f.GetErrorType(), SinceMs: f.GetSinceMs(),
 		UntilMs: f.GetUntilMs(),
 	}
-	if f.GetFingerprint() != "" {
-		n, err := strconv.ParseUint(f.GetFingerprint(), 16, 64)
-		if err != nil || n == 0 {
-			return nil, Invalid("invalid fingerprint %.32q: expected the 16 hex digits of an error group", f.GetFingerprint())
-		}
-		out.Fingerprint = n
+	var err error
+	if out.Fingerprint, err = jobindex.ParseFingerprint(f.GetFingerprint()); err != nil {
+		return nil, err
 	}
 	return out, cmp.Or(CheckTimestamp("since_ms", f.GetSinceMs()), CheckTimestamp("until_ms", f.GetUntilMs()))
 }
@@ -129,4 +126,12 @@ func Fingerprint(n uint64) string { return fmt.Sprintf("%016x", n) }
 func DeadJob(d *fsm.DeadView) *apiv1.DeadJob {
 	return &apiv1.DeadJob{Id: d.ID.String(), FinishedMs: d.FinishedMS, Workflow: d.Workflow, Step: d.Step, Queue: d.Queue,
 		ErrorType: d.ErrorType, Message: wording.Message(d.ErrorType, Truncate(d.Message, len(d.Message))), Fingerprint: Fingerprint(d.Fingerprint)}
+}
+
+// ErrorMessages converts the distinct messages of an error group.
+func ErrorMessages(m *fsm.ErrorMessages) (all []*apiv1.ErrorMessage) {
+	for text, count := range m.All() {
+		all = append(all, &apiv1.ErrorMessage{Text: ValidUTF8(text), Count: count})
+	}
+	return all
 }

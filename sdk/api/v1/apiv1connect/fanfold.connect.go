@@ -194,6 +194,12 @@ const (
 	FanfoldStopRedriveProcedure = "/fanfold.v1.Fanfold/StopRedrive"
 	// FanfoldListRedrivesProcedure is the fully-qualified name of the Fanfold's ListRedrives RPC.
 	FanfoldListRedrivesProcedure = "/fanfold.v1.Fanfold/ListRedrives"
+	// FanfoldStartBulkProcedure is the fully-qualified name of the Fanfold's StartBulk RPC.
+	FanfoldStartBulkProcedure = "/fanfold.v1.Fanfold/StartBulk"
+	// FanfoldPreviewBulkProcedure is the fully-qualified name of the Fanfold's PreviewBulk RPC.
+	FanfoldPreviewBulkProcedure = "/fanfold.v1.Fanfold/PreviewBulk"
+	// FanfoldListBulksProcedure is the fully-qualified name of the Fanfold's ListBulks RPC.
+	FanfoldListBulksProcedure = "/fanfold.v1.Fanfold/ListBulks"
 	// FanfoldDiscardJobProcedure is the fully-qualified name of the Fanfold's DiscardJob RPC.
 	FanfoldDiscardJobProcedure = "/fanfold.v1.Fanfold/DiscardJob"
 	// FanfoldCreateBatchProcedure is the fully-qualified name of the Fanfold's CreateBatch RPC.
@@ -222,6 +228,9 @@ const (
 	FanfoldListDeliveriesProcedure = "/fanfold.v1.Fanfold/ListDeliveries"
 	// FanfoldReplayDeliveryProcedure is the fully-qualified name of the Fanfold's ReplayDelivery RPC.
 	FanfoldReplayDeliveryProcedure = "/fanfold.v1.Fanfold/ReplayDelivery"
+	// FanfoldRetryDeliveriesNowProcedure is the fully-qualified name of the Fanfold's
+	// RetryDeliveriesNow RPC.
+	FanfoldRetryDeliveriesNowProcedure = "/fanfold.v1.Fanfold/RetryDeliveriesNow"
 	// FanfoldSaveTaskProcedure is the fully-qualified name of the Fanfold's SaveTask RPC.
 	FanfoldSaveTaskProcedure = "/fanfold.v1.Fanfold/SaveTask"
 	// FanfoldTellJobProcedure is the fully-qualified name of the Fanfold's TellJob RPC.
@@ -413,8 +422,16 @@ type FanfoldClient interface {
 	ListDeadGroups(context.Context, *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error)
 	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
+	// StopRedrive stops a redrive or a bulk operation.
 	StopRedrive(context.Context, *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error)
 	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
+	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
+	// and at a limited rate. From cluster version 8.
+	StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error)
+	// PreviewBulk counts the jobs that StartBulk would select, and changes nothing.
+	PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error)
+	// ListBulks lists bulk operations with their progress, oldest first.
+	ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error)
 	// DiscardJob permanently deletes a dead job.
 	DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error)
 	// Unique jobs and batches (batches.proto).
@@ -439,6 +456,8 @@ type FanfoldClient interface {
 	ListDeliveries(context.Context, *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error)
 	// ReplayDelivery repeats one delivery, or all failed deliveries of an endpoint.
 	ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error)
+	// RetryDeliveriesNow ends the backoff of an endpoint's pending deliveries. From cluster version 8.
+	RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error)
 	// SaveTask stores a running task's checkpoint for its next attempt, and responds after commit.
 	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
 	// TellJob lets a running task set its job's search attributes and publish a view (queryable
@@ -945,6 +964,24 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("ListRedrives")),
 			connect.WithClientOptions(opts...),
 		),
+		startBulk: connect.NewClient[v1.StartBulkRequest, v1.StartBulkResponse](
+			httpClient,
+			baseURL+FanfoldStartBulkProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("StartBulk")),
+			connect.WithClientOptions(opts...),
+		),
+		previewBulk: connect.NewClient[v1.PreviewBulkRequest, v1.PreviewBulkResponse](
+			httpClient,
+			baseURL+FanfoldPreviewBulkProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("PreviewBulk")),
+			connect.WithClientOptions(opts...),
+		),
+		listBulks: connect.NewClient[v1.ListBulksRequest, v1.ListBulksResponse](
+			httpClient,
+			baseURL+FanfoldListBulksProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ListBulks")),
+			connect.WithClientOptions(opts...),
+		),
 		discardJob: connect.NewClient[v1.DiscardJobRequest, v1.DiscardJobResponse](
 			httpClient,
 			baseURL+FanfoldDiscardJobProcedure,
@@ -1027,6 +1064,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldReplayDeliveryProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("ReplayDelivery")),
+			connect.WithClientOptions(opts...),
+		),
+		retryDeliveriesNow: connect.NewClient[v1.RetryDeliveriesNowRequest, v1.RetryDeliveriesNowResponse](
+			httpClient,
+			baseURL+FanfoldRetryDeliveriesNowProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("RetryDeliveriesNow")),
 			connect.WithClientOptions(opts...),
 		),
 		saveTask: connect.NewClient[v1.SaveTaskRequest, v1.SaveTaskResponse](
@@ -1212,6 +1255,9 @@ type fanfoldClient struct {
 	startRedrive       *connect.Client[v1.StartRedriveRequest, v1.StartRedriveResponse]
 	stopRedrive        *connect.Client[v1.StopRedriveRequest, v1.StopRedriveResponse]
 	listRedrives       *connect.Client[v1.ListRedrivesRequest, v1.ListRedrivesResponse]
+	startBulk          *connect.Client[v1.StartBulkRequest, v1.StartBulkResponse]
+	previewBulk        *connect.Client[v1.PreviewBulkRequest, v1.PreviewBulkResponse]
+	listBulks          *connect.Client[v1.ListBulksRequest, v1.ListBulksResponse]
 	discardJob         *connect.Client[v1.DiscardJobRequest, v1.DiscardJobResponse]
 	createBatch        *connect.Client[v1.CreateBatchRequest, v1.CreateBatchResponse]
 	closeBatch         *connect.Client[v1.CloseBatchRequest, v1.CloseBatchResponse]
@@ -1226,6 +1272,7 @@ type fanfoldClient struct {
 	listWebhooks       *connect.Client[v1.ListWebhooksRequest, v1.ListWebhooksResponse]
 	listDeliveries     *connect.Client[v1.ListDeliveriesRequest, v1.ListDeliveriesResponse]
 	replayDelivery     *connect.Client[v1.ReplayDeliveryRequest, v1.ReplayDeliveryResponse]
+	retryDeliveriesNow *connect.Client[v1.RetryDeliveriesNowRequest, v1.RetryDeliveriesNowResponse]
 	saveTask           *connect.Client[v1.SaveTaskRequest, v1.SaveTaskResponse]
 	tellJob            *connect.Client[v1.TellJobRequest, v1.TellJobResponse]
 	knownJobs          *connect.Client[v1.KnownJobsRequest, v1.KnownJobsResponse]
@@ -1625,6 +1672,21 @@ func (c *fanfoldClient) ListRedrives(ctx context.Context, req *connect.Request[v
 	return c.listRedrives.CallUnary(ctx, req)
 }
 
+// StartBulk calls fanfold.v1.Fanfold.StartBulk.
+func (c *fanfoldClient) StartBulk(ctx context.Context, req *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error) {
+	return c.startBulk.CallUnary(ctx, req)
+}
+
+// PreviewBulk calls fanfold.v1.Fanfold.PreviewBulk.
+func (c *fanfoldClient) PreviewBulk(ctx context.Context, req *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error) {
+	return c.previewBulk.CallUnary(ctx, req)
+}
+
+// ListBulks calls fanfold.v1.Fanfold.ListBulks.
+func (c *fanfoldClient) ListBulks(ctx context.Context, req *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error) {
+	return c.listBulks.CallUnary(ctx, req)
+}
+
 // DiscardJob calls fanfold.v1.Fanfold.DiscardJob.
 func (c *fanfoldClient) DiscardJob(ctx context.Context, req *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error) {
 	return c.discardJob.CallUnary(ctx, req)
@@ -1693,6 +1755,11 @@ func (c *fanfoldClient) ListDeliveries(ctx context.Context, req *connect.Request
 // ReplayDelivery calls fanfold.v1.Fanfold.ReplayDelivery.
 func (c *fanfoldClient) ReplayDelivery(ctx context.Context, req *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error) {
 	return c.replayDelivery.CallUnary(ctx, req)
+}
+
+// RetryDeliveriesNow calls fanfold.v1.Fanfold.RetryDeliveriesNow.
+func (c *fanfoldClient) RetryDeliveriesNow(ctx context.Context, req *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error) {
+	return c.retryDeliveriesNow.CallUnary(ctx, req)
 }
 
 // SaveTask calls fanfold.v1.Fanfold.SaveTask.
@@ -1935,8 +2002,16 @@ type FanfoldHandler interface {
 	ListDeadGroups(context.Context, *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error)
 	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
+	// StopRedrive stops a redrive or a bulk operation.
 	StopRedrive(context.Context, *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error)
 	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
+	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
+	// and at a limited rate. From cluster version 8.
+	StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error)
+	// PreviewBulk counts the jobs that StartBulk would select, and changes nothing.
+	PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error)
+	// ListBulks lists bulk operations with their progress, oldest first.
+	ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error)
 	// DiscardJob permanently deletes a dead job.
 	DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error)
 	// Unique jobs and batches (batches.proto).
@@ -1961,6 +2036,8 @@ type FanfoldHandler interface {
 	ListDeliveries(context.Context, *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error)
 	// ReplayDelivery repeats one delivery, or all failed deliveries of an endpoint.
 	ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error)
+	// RetryDeliveriesNow ends the backoff of an endpoint's pending deliveries. From cluster version 8.
+	RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error)
 	// SaveTask stores a running task's checkpoint for its next attempt, and responds after commit.
 	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
 	// TellJob lets a running task set its job's search attributes and publish a view (queryable
@@ -2463,6 +2540,24 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("ListRedrives")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldStartBulkHandler := connect.NewUnaryHandler(
+		FanfoldStartBulkProcedure,
+		svc.StartBulk,
+		connect.WithSchema(fanfoldMethods.ByName("StartBulk")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldPreviewBulkHandler := connect.NewUnaryHandler(
+		FanfoldPreviewBulkProcedure,
+		svc.PreviewBulk,
+		connect.WithSchema(fanfoldMethods.ByName("PreviewBulk")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldListBulksHandler := connect.NewUnaryHandler(
+		FanfoldListBulksProcedure,
+		svc.ListBulks,
+		connect.WithSchema(fanfoldMethods.ByName("ListBulks")),
+		connect.WithHandlerOptions(opts...),
+	)
 	fanfoldDiscardJobHandler := connect.NewUnaryHandler(
 		FanfoldDiscardJobProcedure,
 		svc.DiscardJob,
@@ -2545,6 +2640,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldReplayDeliveryProcedure,
 		svc.ReplayDelivery,
 		connect.WithSchema(fanfoldMethods.ByName("ReplayDelivery")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldRetryDeliveriesNowHandler := connect.NewUnaryHandler(
+		FanfoldRetryDeliveriesNowProcedure,
+		svc.RetryDeliveriesNow,
+		connect.WithSchema(fanfoldMethods.ByName("RetryDeliveriesNow")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldSaveTaskHandler := connect.NewUnaryHandler(
@@ -2803,6 +2904,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldStopRedriveHandler.ServeHTTP(w, r)
 		case FanfoldListRedrivesProcedure:
 			fanfoldListRedrivesHandler.ServeHTTP(w, r)
+		case FanfoldStartBulkProcedure:
+			fanfoldStartBulkHandler.ServeHTTP(w, r)
+		case FanfoldPreviewBulkProcedure:
+			fanfoldPreviewBulkHandler.ServeHTTP(w, r)
+		case FanfoldListBulksProcedure:
+			fanfoldListBulksHandler.ServeHTTP(w, r)
 		case FanfoldDiscardJobProcedure:
 			fanfoldDiscardJobHandler.ServeHTTP(w, r)
 		case FanfoldCreateBatchProcedure:
@@ -2831,6 +2938,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListDeliveriesHandler.ServeHTTP(w, r)
 		case FanfoldReplayDeliveryProcedure:
 			fanfoldReplayDeliveryHandler.ServeHTTP(w, r)
+		case FanfoldRetryDeliveriesNowProcedure:
+			fanfoldRetryDeliveriesNowHandler.ServeHTTP(w, r)
 		case FanfoldSaveTaskProcedure:
 			fanfoldSaveTaskHandler.ServeHTTP(w, r)
 		case FanfoldTellJobProcedure:
@@ -3178,6 +3287,18 @@ func (UnimplementedFanfoldHandler) ListRedrives(context.Context, *connect.Reques
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListRedrives is not implemented"))
 }
 
+func (UnimplementedFanfoldHandler) StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StartBulk is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PreviewBulk is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListBulks is not implemented"))
+}
+
 func (UnimplementedFanfoldHandler) DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DiscardJob is not implemented"))
 }
@@ -3232,6 +3353,10 @@ func (UnimplementedFanfoldHandler) ListDeliveries(context.Context, *connect.Requ
 
 func (UnimplementedFanfoldHandler) ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ReplayDelivery is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryDeliveriesNow is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error) {

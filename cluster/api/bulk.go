@@ -1,0 +1,108 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/bulk"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+var _ = declare("StartBulk", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, target: bulkTarget})
+
+// bulkTarget makes a token that is scoped to queues name one of them in the filter.
+func bulkTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Target {
+	at := creationTarget(s, a, msg)
+	queue := msg.(*apiv1.StartBulkRequest).GetOperation().GetFilter().GetQueue()
+	at.Queues = []string{cmp.Or(queue, anyQueue)}
+	return at
+}
+
+func (s *server) requireBulk() error {
+	return s.requireVersion(fsm.VersionBulk, "a bulk operation"+needsUpgrade)
+}
+
+func (s *server) StartBulk(
+	ctx context.Context, req *connect.Request[apiv1.StartBulkRequest],
+) (*connect.Response[apiv1.StartBulkResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartBulk, s.startBulk)
+}
+
+func (s *server) startBulk(
+	ctx context.Context, eng *engine.Engine, q *apiv1.StartBulkRequest,
+) (*apiv1.StartBulkResponse, error) {
+	if err := s.requireBulk(); err != nil {
+		return nil, err
+	}
+	if len(q.GetReason()) > convert.ReasonMax {
+		return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
+	}
+	id, err := redriveID(q.GetId())
+	if err != nil {
+		return nil, err
+	}
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	c, err := bulk.Command(s.host.Machine(), id, ns, q)
+	if err != nil {
+		return nil, err
+	}
+	existing, index, err := eng.StartRedrive(ctx, c)
+	// The cutoff is in milliseconds. What the caller submits after this answer must fall into the next.
+	time.Sleep(time.Millisecond)
+	return &apiv1.StartBulkResponse{Id: id.String(), Existing: existing, Index: index}, err
+}
+
+var _ = declare("PreviewBulk", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) PreviewBulk(
+	ctx context.Context, req *connect.Request[apiv1.PreviewBulkRequest],
+) (*connect.Response[apiv1.PreviewBulkResponse], error) {
+	// During an upgrade this node rejects the call itself, because the leader may not know it.
+	upgrading := s.host.Machine().Version() < fsm.VersionBulk
+	return serveRead(ctx, s, req, upgrading, apiv1connect.FanfoldClient.PreviewBulk,
+		func(v *fsm.View, q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err = cmp.Or(err, s.requireBulk()); err != nil {
+				return nil, err
+			}
+			var after fsm.JobID
+			if token := q.GetPageToken(); token != "" {
+				if after, err = fsm.ParseJobID(token); err != nil {
+					return nil, convert.Invalid("invalid page_token: use the token from the previous response")
+				}
+			}
+			selection, err := bulk.Parse(s.host.Machine(), ns, q.GetOperation())
+			if err != nil {
+				return nil, err
+			}
+			return selection.Preview(v, after)
+		})
+}
+
+var _ = declare("ListBulks", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) ListBulks(
+	ctx context.Context, req *connect.Request[apiv1.ListBulksRequest],
+) (*connect.Response[apiv1.ListBulksResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListBulks,
+		func(v *fsm.View, q *apiv1.ListBulksRequest) (*apiv1.ListBulksResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			list, err := bulk.List(v, ns)
+			return &apiv1.ListBulksResponse{Bulks: list, Index: v.Index()}, err
+		})
+}
