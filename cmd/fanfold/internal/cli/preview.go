@@ -29,15 +29,18 @@ type previewRow struct {
 }
 
 // Add counts a job under its workflow.
-func (p *Preview) Add(id, workflow string) {
+func (p *Preview) Add(id, workflow string) { p.AddMany(id, workflow, 1) }
+
+// AddMany counts n jobs of a workflow, of which id is an example.
+func (p *Preview) AddMany(id, workflow string, n uint64) {
 	if p.workflows == nil {
 		p.workflows = map[string]*previewRow{}
 	}
 	if p.workflows[workflow] == nil {
 		p.workflows[workflow] = &previewRow{Workflow: workflow, Example: id}
 	}
-	p.workflows[workflow].Jobs++
-	p.Jobs++
+	p.workflows[workflow].Jobs += n
+	p.Jobs += n
 }
 
 // PrintPreview prints the counts on standard output, and the given sentence on standard error.

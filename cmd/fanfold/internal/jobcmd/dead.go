@@ -128,6 +128,7 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 				fmt.Fprintln(a.Err, "results cover only the newest 100,000 dead jobs and the largest 1,000 groups: filter "+
 					"with --since or --workflow")
 			}
+			defer noteMessages(a, answer.GetGroups())
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("GROUP", "JOBS", "FIRST", "LAST", "WORKFLOWS", "NEWEST", "ERROR")
 				for _, g := range answer.GetGroups() {
@@ -140,4 +141,23 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 	}
 	f.add(cmd)
 	return cmd
+}
+
+// noteMessages lists the messages of each group that has several. They go to standard error, because
+// scripts rely on a table with one line for each group.
+func noteMessages(a *cli.App, groups []*apiv1.DeadGroup) {
+	mixed := false
+	for _, g := range groups {
+		if len(g.GetMessages()) < 2 {
+			continue
+		}
+		mixed = true
+		fmt.Fprintf(a.Err, "\ngroup %s has different messages:\n", g.GetFingerprint())
+		for _, m := range g.GetMessages() {
+			fmt.Fprintf(a.Err, "%8d  %s\n", m.GetCount(), output.Plain(strings.Join(strings.Fields(m.GetText()), " ")))
+		}
+	}
+	if mixed {
+		fmt.Fprintln(a.Err, "\nto retry the jobs with one message: fanfold bulk retry --error 'MESSAGE'")
+	}
 }

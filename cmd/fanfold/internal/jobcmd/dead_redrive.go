@@ -29,7 +29,8 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 			"With a filter or --all, the cluster starts a redrive, which retries the matching jobs in the\n" +
 			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
 			"redrives`\n" +
-			"and `fanfold dead stop`.\n\n" +
+			"and `fanfold dead stop`. To select jobs by the text of their error, or for a dry run, use\n" +
+			"`fanfold bulk retry`.\n\n" +
 			"A child job is retried alone, unless the rest of its saga was compensated. With --top-level, the\n" +
 			"redrive retries the top-level job of each matching child instead, once.",
 		Example: cli.Examples(
@@ -145,7 +146,7 @@ func startRedrive(
 	if q.Filter, err = f.filter(); err != nil {
 		return err
 	}
-	if q.Jobs, q.PeriodMs, err = parseRedriveRate(rate); err != nil {
+	if q.Jobs, q.PeriodMs, err = parseRedriveRate(rate, 1000); err != nil {
 		return err
 	}
 	if f.dryRun {
@@ -166,12 +167,14 @@ func startRedrive(
 }
 
 // parseRedriveRate parses a rate such as 100/s, 10/m or 5/h.
-func parseRedriveRate(text string) (jobs uint32, periodMS int64, err error) {
+func parseRedriveRate(text string, maxJobs uint64) (jobs uint32, periodMS int64, err error) {
 	n, unit, _ := strings.Cut(text, "/")
 	count, err := strconv.ParseUint(n, 10, 32)
 	period, ok := map[string]int64{"s": 1000, "m": 60_000, "h": 3_600_000}[unit]
-	if err != nil || !ok || count == 0 || count > 1000 {
-		return 0, 0, exit.Usagef("invalid --rate %q: expected 1 to 1000 jobs per second, minute or hour, such as 100/s, 10/m or 5/h", text)
+	if err != nil || !ok || count == 0 || count > maxJobs {
+		return 0, 0, exit.Usagef(
+			"invalid --rate %q: expected 1 to %d jobs per second, minute or hour, such as 100/s, 10/m or 5/h",
+			text, maxJobs)
 	}
 	return uint32(count), period, nil
 }
@@ -263,20 +266,25 @@ func deadRedrivesCmd(a *cli.App) *cobra.Command {
 
 func deadStopCmd(a *cli.App) *cobra.Command {
 	cmd := a.OnName("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions,
-		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive,
-				&apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
-			if err != nil {
-				return err
-			}
-			return a.Printer().Message(answer, func(rows *output.Rows) {
-				if answer.GetEnded() {
-					rows.Add("the redrive had already finished; see `fanfold dead redrives`")
-				} else {
-					rows.Add("stopped")
-				}
-			})
-		})
+		stopRedrive(a, "the redrive had already finished; see `fanfold dead redrives`"))
 	cmd.Example = cli.Examples("fanfold dead stop 01M84AC5AW7AVHF4PS1D9WG8T9")
 	return cmd
+}
+
+// stopRedrive stops a redrive or a bulk operation. It prints tooLate if that has already finished.
+func stopRedrive(a *cli.App, tooLate string) cli.NameAction {
+	return func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive,
+			&apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
+		if err != nil {
+			return err
+		}
+		return a.Printer().Message(answer, func(rows *output.Rows) {
+			if answer.GetEnded() {
+				rows.Add(tooLate)
+			} else {
+				rows.Add("stopped")
+			}
+		})
+	}
 }

@@ -3,7 +3,6 @@ package jobcmd
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,10 +17,9 @@ import (
 )
 
 func jobListCmd(a *cli.App) *cobra.Command {
-	var request apiv1.ListJobsRequest
+	var filter filterFlags
 	var stale bool
-	var where []string
-	var since, until string
+	request := &filter.request
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List jobs, newest first",
@@ -40,14 +38,10 @@ func jobListCmd(a *cli.App) *cobra.Command {
 			if stale || request.GetText() != "" { // a search is expensive, and any node can run it
 				request.Consistency = apiv1.Consistency_CONSISTENCY_STALE
 			}
-			if request.Where, err = parsePairs("where", where); err != nil {
+			if err := filter.parse(); err != nil {
 				return err
 			}
-			request.State = strings.ToUpper(request.State)
-			if request.Time, err = createdBetween(since, until); err != nil {
-				return err
-			}
-			answer, err := listJobs(cmd.Context(), client, &request)
+			answer, err := listJobs(cmd.Context(), client, request)
 			if err != nil {
 				return err
 			}
@@ -63,38 +57,12 @@ func jobListCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	cmd.Flags().StringVar(&request.State, "state", "",
-		"only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
-			"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
-	userinput.NonEmptyVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
-	userinput.NonEmptyVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
-	userinput.NonEmptyVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
-	userinput.NonEmptyVar(cmd.Flags(), &since, "since", "",
-		"only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	userinput.NonEmptyVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
-	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
-	userinput.NonEmptyVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
-		"names, errors, headers, schedule, batch and first 128 bytes of input")
-	cmd.Flags().StringArrayVar(&where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
-	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "only child jobs of the job with this ID")
+	filter.add(cmd.Flags())
 	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
 		"maximum number of jobs to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
-}
-
-// createdBetween parses --since and --until. It returns nil if neither is set.
-func createdBetween(since, until string) (t *apiv1.JobTime, err error) {
-	if since == "" && until == "" {
-		return nil, nil
-	}
-	t = new(apiv1.JobTime)
-	if t.SinceMs, err = cli.ParsePast("--since", since); err != nil {
-		return nil, err
-	}
-	t.UntilMs, err = cli.ParsePast("--until", until)
-	return t, err
 }
 
 // activityText describes in one line what a job is doing. It returns "" for a finished job.

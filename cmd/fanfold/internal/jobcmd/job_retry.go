@@ -67,10 +67,14 @@ works for a job that is held or whose step waits for a retry, and for a called f
 callers are then retried too. A message that was sent is not sent again. If it has changed, the job
 is held, unless you pass --resend. In a job that was compensated, all steps that run again have new
 keys, and the messages after the first compensated step are sent again.`
-	cmd.Flags().BoolVar(&resend, "resend", false, "with --from, also send messages that differ from those already sent")
-	cmd.Flags().StringVar(&from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
+	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
+}
+
+func rewindFlags(cmd *cobra.Command, from *string, resend *bool) {
+	cmd.Flags().BoolVar(resend, "resend", false, "with --from, also send messages that differ from those already sent")
+	cmd.Flags().StringVar(from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
 }
 
 func warnOfRetry(a *cli.App, answer *apiv1.RetryJobResponse) {

@@ -1,5 +1,5 @@
 // Package jobcmd implements the commands that submit, inspect and manage jobs: submit, job,
-// explain, dead, signal, batch and workflow.
+// bulk, explain, dead, signal, batch and workflow.
 package jobcmd
 
 import (
@@ -10,5 +10,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{submitCmd(a), jobCmd(a), explainCmd(a), deadCmd(a), signalCmd(a), batchCmd(a), workflowCmd(a)}
+	return []*cobra.Command{
+		submitCmd(a), jobCmd(a), bulkCmd(a), explainCmd(a), deadCmd(a), signalCmd(a), batchCmd(a), workflowCmd(a),
+	}
 }

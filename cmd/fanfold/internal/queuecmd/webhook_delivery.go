@@ -17,7 +17,7 @@ import (
 
 func webhookDeliveryCmd(a *cli.App) *cobra.Command {
 	cmd := cli.Group("delivery", "Inspect and replay outgoing webhook deliveries", webhookDeliveryListCmd(a),
-		webhookDeliveryShowCmd(a), webhookDeliveryReplayCmd(a))
+		webhookDeliveryShowCmd(a), webhookDeliveryReplayCmd(a), webhookDeliveryRetryNowCmd(a))
 	cmd.Example = cli.Examples("fanfold webhook delivery list alerts --state FAILED")
 	return cmd
 }
@@ -133,5 +133,16 @@ func webhookDeliveryReplayCmd(a *cli.App) *cobra.Command {
 	userinput.NonEmptyVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
 	userinput.PositiveDurationVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them",
 		"with --failed, only deliveries newer than this duration")
+	return cmd
+}
+
+func webhookDeliveryRetryNowCmd(a *cli.App) *cobra.Command {
+	cmd := a.OnName("retry-now ENDPOINT", "End the backoff of an endpoint's pending deliveries", cobra.NoFileCompletions,
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, endpoint string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryDeliveriesNow,
+				&apiv1.RetryDeliveriesNowRequest{Namespace: namespace, Endpoint: endpoint})
+			return a.Done(err, "%d deliveries queued again", answer.GetDeliveries())
+		})
+	cmd.Example = cli.Examples("fanfold webhook delivery retry-now alerts")
 	return cmd
 }

@@ -1,0 +1,207 @@
+package jobcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// maxBulkRate is the highest number that --rate accepts.
+const maxBulkRate = 100_000
+
+// bulkAction is a subcommand of `fanfold bulk` that changes jobs.
+type bulkAction struct {
+	name      string
+	short     string
+	appliesTo string
+	done      string // completes "3 jobs were"
+	example   string
+}
+
+var bulkActions = []bulkAction{
+	{
+		name: "cancel", short: "Cancel all matching jobs", done: "canceled",
+		appliesTo: "unfinished jobs", example: "--where customer=42",
+	},
+	{
+		name: "retry-now", short: "End the backoff of all matching jobs", done: "queued again",
+		appliesTo: "jobs with a task in backoff", example: "--task send-mail",
+	},
+	{
+		name: "retry", short: "Retry all matching jobs that have failed", done: "retried",
+		appliesTo: "failed jobs, or with --state CANCELED to canceled ones", example: "--error 'status 401'",
+	},
+	{
+		name: "rewind", short: "Run all matching durable functions again from a journal entry", done: "rewound",
+		appliesTo: "durable functions that have failed, are held or retry a step",
+		example:   "--workflow order --from ship",
+	},
+	{
+		name: "pause", short: "Pause all matching jobs", done: "paused",
+		appliesTo: "unfinished jobs that are not paused", example: "--workflow order",
+	},
+	{
+		name: "resume", short: "Resume all matching jobs", done: "resumed",
+		appliesTo: "paused jobs", example: "--workflow order",
+	},
+	{
+		name: "delete", short: "Permanently delete all matching jobs that have finished", done: "deleted",
+		appliesTo: "finished jobs", example: "--where customer=42",
+	},
+}
+
+func bulkCmd(a *cli.App) *cobra.Command {
+	cmd := cli.Group("bulk", "Cancel, retry, pause or delete all jobs that match a filter")
+	for _, action := range bulkActions {
+		cmd.AddCommand(bulkActionCmd(a, action))
+	}
+	cmd.AddCommand(bulkListCmd(a), bulkStopCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold bulk cancel --where customer=42 --dry-run",
+		"fanfold bulk retry --error 'status 401' --rate 100/s",
+	)
+	return cmd
+}
+
+// bulkRun is one invocation of a bulkAction.
+type bulkRun struct {
+	bulkAction
+	app            *cli.App
+	client         *apiclient.Client
+	filter         filterFlags
+	request        apiv1.StartBulkRequest
+	rate           string
+	dryRun, detach bool
+}
+
+func bulkActionCmd(a *cli.App, action bulkAction) *cobra.Command {
+	r := &bulkRun{bulkAction: action, app: a}
+	op := &apiv1.BulkOperation{
+		Action: strings.ToUpper(strings.ReplaceAll(action.name, "-", "_")), Filter: &r.filter.request,
+	}
+	r.request.Operation = op
+	cmd := &cobra.Command{
+		Use:   action.name + " (FILTER | --all)",
+		Short: action.short,
+		Long: "Applies to " + action.appliesTo + ".\n" +
+			"The filter flags are those of `fanfold job list`. Jobs that are submitted later are not affected.\n" +
+			"The command prints the operation's ID and waits for it. The operation runs in the cluster, and\n" +
+			"continues if the command is interrupted; `fanfold bulk stop` ends it.",
+		Example: cli.Examples("fanfold bulk " + action.name + " " + action.example + " --dry-run"),
+		Args:    cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if err := r.parse(cmd); err != nil {
+				return err
+			}
+			if r.client, err = a.Client(); err != nil {
+				return err
+			}
+			return r.run(cmd.Context())
+		},
+	}
+	flags := cmd.Flags()
+	cli.NamespaceFlag(cmd, &r.request.Namespace)
+	r.filter.add(flags)
+	flags.BoolVar(&op.All, "all", false, "select all jobs in the namespace")
+	cli.DryRunFlag(cmd, &r.dryRun, "changed")
+	flags.BoolVar(&r.detach, "detach", false, "do not wait for the operation to finish")
+	flags.StringVar(&r.rate, "rate", "5000/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
+	flags.StringVar(&r.request.Reason, "reason", "", "reason to record on the operation")
+	if action.name == "rewind" {
+		rewindFlags(cmd, &op.From, &op.Resend)
+	}
+	return cmd
+}
+
+func (r *bulkRun) parse(cmd *cobra.Command) (err error) {
+	// An unset shell variable must not drop a condition, or change the namespace.
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if f.Value.String() == "" && f.Name != "reason" && cmd.LocalFlags().Lookup(f.Name) != nil {
+			err = exit.Usagef("--%s is empty: give a value, or omit the flag", f.Name)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.filter.parse(); err != nil {
+		return err
+	}
+	switch op := r.request.Operation; {
+	case cmd.Flags().Changed("delayed") && !op.Filter.Scheduled:
+		return exit.Usagef("--delayed=false does not exclude delayed jobs: select the others with --state")
+	case op.All != (proto.Size(op.Filter) == 0):
+		return exit.Usagef("%s takes either filter flags, or --all for every job of the namespace", cmd.CommandPath())
+	case len(op.Filter.Where) < len(r.filter.where):
+		return exit.Usagef("--where names an attribute twice: run the command once for each value")
+	case r.name == "rewind" && op.From == "":
+		return cli.Required(cmd, "from")
+	}
+	r.request.Jobs, r.request.PeriodMs, err = parseRedriveRate(r.rate, maxBulkRate)
+	return err
+}
+
+func (r *bulkRun) run(ctx context.Context) error {
+	preview, others, err := r.count(ctx)
+	if err != nil {
+		return err
+	}
+	if others.Skipped > 0 {
+		fmt.Fprintf(r.app.Err, "skipping %d matching jobs: %s applies to %s\n", others.Skipped, r.name, r.appliesTo)
+	}
+	if r.dryRun {
+		if others.Rejected > 0 {
+			fmt.Fprintf(r.app.Err, "%d jobs would be rejected; the last: %s\n",
+				others.Rejected, output.Plain(others.LastRejection))
+		}
+		return r.app.PrintPreview(preview, "%d jobs would be %s", preview.Jobs, r.done)
+	}
+	r.request.Id = ulid.Make().String()
+	r.request.Expected = preview.Jobs
+	answer, err := apiclient.Call(ctx, r.client, apiv1connect.FanfoldClient.StartBulk, &r.request)
+	if err != nil {
+		return err
+	}
+	err = r.app.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
+	if err != nil || r.detach {
+		return err
+	}
+	return r.follow(ctx)
+}
+
+// count returns the jobs that the operation would change, and the sums of those that it would not.
+// It sets the operation's cutoff, so that no job is changed that was submitted during the count.
+func (r *bulkRun) count(ctx context.Context) (preview cli.Preview, others *apiv1.PreviewBulkResponse, err error) {
+	others = new(apiv1.PreviewBulkResponse)
+	q := &apiv1.PreviewBulkRequest{Namespace: r.request.Namespace, Operation: r.request.Operation}
+	for {
+		page, err := apiclient.Call(ctx, r.client, apiv1connect.FanfoldClient.PreviewBulk, q)
+		if err != nil {
+			return preview, nil, err
+		}
+		for _, w := range page.GetWorkflows() {
+			preview.AddMany(w.GetExample(), w.GetWorkflow(), w.GetJobs())
+		}
+		others.Skipped += page.GetSkipped()
+		if page.GetRejected() > 0 {
+			others.Rejected += page.GetRejected()
+			others.LastRejection = page.GetLastRejection()
+		}
+		q.Operation.Cutoff = page.GetCutoff()
+		q.PageToken = page.GetNextPageToken()
+		if q.PageToken == "" {
+			return preview, others, nil
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package jobcmd
+
+import (
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// filterFlags select jobs, for `job list` and for bulk operations.
+type filterFlags struct {
+	request      apiv1.ListJobsRequest // complete after parse
+	where        []string
+	since, until string
+}
+
+func (f *filterFlags) add(flags *pflag.FlagSet) {
+	q := &f.request
+	flags.StringVar(&q.State, "state", "",
+		"only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
+			"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
+	userinput.NonEmptyVar(flags, &q.Queue, "queue", "", "only jobs with a step in this queue")
+	userinput.NonEmptyVar(flags, &q.Task, "task", "", "only jobs with a step that runs this task")
+	userinput.NonEmptyVar(flags, &q.Partition, "partition", "", "only jobs with this fairness key")
+	userinput.NonEmptyVar(flags, &f.since, "since", "",
+		"only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(flags, &f.until, "until", "", "only jobs created before this time (same formats as --since)")
+	flags.StringVar(&q.Workflow, "workflow", "", "only jobs of this workflow")
+	userinput.NonEmptyVar(flags, &q.Text, "text", "", "search for this text in the ID, key, workflow, task "+
+		"names, errors, headers, schedule, batch and first 128 bytes of input")
+	userinput.NonEmptyVar(flags, &q.Error, "error", "",
+		"only jobs whose latest error contains this text; * stands for any text, and numbers must match whole")
+	userinput.NonEmptyVar(flags, &q.Fingerprint, "fingerprint", "",
+		"only jobs in this error group (see fanfold dead groups)")
+	flags.StringArrayVar(&f.where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
+	flags.StringVar(&q.PartOf, "part-of", "", "only child jobs of the job with this ID")
+	flags.BoolVar(&q.Scheduled, "delayed", false, "only jobs that wait for their start time")
+}
+
+func (f *filterFlags) parse() (err error) {
+	q := &f.request
+	q.State = strings.ToUpper(q.State)
+	if q.Where, err = parsePairs("where", f.where); err != nil {
+		return err
+	}
+	q.Time, err = createdBetween(f.since, f.until)
+	return err
+}
+
+// createdBetween parses --since and --until. It returns nil if neither is set.
+func createdBetween(since, until string) (t *apiv1.JobTime, err error) {
+	if since == "" && until == "" {
+		return nil, nil
+	}
+	t = new(apiv1.JobTime)
+	if t.SinceMs, err = cli.ParsePast("--since", since); err != nil {
+		return nil, err
+	}
+	t.UntilMs, err = cli.ParsePast("--until", until)
+	return t, err
+}
