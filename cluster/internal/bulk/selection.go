@@ -150,7 +150,8 @@ func (s *Selection) applies(job *fsm.Summary) bool {
 	case fsmpb.Bulk_CANCEL:
 		return !job.State.Ended()
 	case fsmpb.Bulk_RETRY_NOW:
-		return slices.ContainsFunc(job.Doing, func(d fsm.StepActivity) bool { return d.Activity == fsm.ActivityRetry })
+		inBackoff := func(d fsm.StepActivity) bool { return d.Activity == fsm.ActivityRetry }
+		return slices.ContainsFunc(job.Doing, inBackoff) || s.query.Activity == fsm.ActivityThrottled
 	case fsmpb.Bulk_RETRY:
 		return retryable
 	case fsmpb.Bulk_REWIND:

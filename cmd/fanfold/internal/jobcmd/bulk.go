@@ -37,7 +37,8 @@ var bulkActions = []bulkAction{
 	},
 	{
 		name: "retry-now", short: "End the backoff of all matching jobs", done: "queued again",
-		appliesTo: "jobs with a task in backoff", example: "--task send-mail",
+		appliesTo: "jobs with a task in backoff, or with --state THROTTLED to reported rate limits",
+		example:   "--task send-mail",
 	},
 	{
 		name: "retry", short: "Retry all matching jobs that have failed", done: "retried",
