@@ -19,6 +19,14 @@ func (m *Machine) FindQueue(namespace, name string) *dispatch.Queue {
 	return m.Names.Queues[m.Names.QueueIDs[[2]string{namespace, name}]]
 }
 
+// UseQueue brings back a queue if it was deleted.
+func (m *Machine) UseQueue(q *dispatch.Queue) { m.Names.UseQueue(q) }
+
+// FindKind returns a task kind, or nil if there is none.
+func (m *Machine) FindKind(namespace, name string) *dispatch.Kind {
+	return m.Names.Kinds[m.Names.KindIDs[[2]string{namespace, name}]]
+}
+
 // FindSpace returns the total usage of a namespace's queues, or nil if it never had a queue.
 func (m *Machine) FindSpace(namespace string) *dispatch.NamespaceUsage {
 	return m.Names.FindNamespace(namespace)

@@ -62,7 +62,7 @@ func (t Tx) createLimit(p *fsmpb.Limit) {
 	}
 	t.M.AddLimit(l)
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_QUEUE {
-		t.M.Names.UseQueue(t.EnsureQueue(l.Namespace, l.Name))
+		t.M.UseQueue(t.EnsureQueue(l.Namespace, l.Name))
 	}
 	t.Set(record.KeyLimit(l.ID), l.Encode())
 	if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {

@@ -49,10 +49,10 @@ func (t Tx) taskOfPause(l *fsmpb.Limit) (uint32, *refusal.Refusal) {
 		return 0, refusal.New(refusal.CodeInvalid,
 			"a pause applies to a task: for a queue, use `fanfold queue pause` and `fanfold queue resume`")
 	}
-	kind, ok := t.M.Names.KindIDs[[2]string{l.Namespace, l.Name}]
-	if !ok {
+	kind := t.M.FindKind(l.Namespace, l.Name)
+	if kind == nil {
 		return 0, refusal.New(refusal.CodeNotFound, "no job or worker has used a task %q in namespace %q",
 			refusal.Truncate(l.Name, 64), refusal.Truncate(l.Namespace, 64))
 	}
-	return kind, nil
+	return kind.ID, nil
 }

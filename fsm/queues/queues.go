@@ -1,6 +1,7 @@
 // Package queues implements the operator's controls over queues: settings, pausing and draining
-// (settings.go), purging (purge_queue.go), rate and concurrency limits (limits.go), quotas
-// (admission.go), and the retention of ended jobs by count and size (retention.go).
+// (settings.go), purging (purge_queue.go), deletion (delete_queue.go), rate and concurrency limits
+// (limits.go), pauses of tasks (pause_task.go), quotas (admission.go), and the retention of ended
+// jobs by count and size (retention.go).
 //
 // The records, dispatch.Queue and dispatch.Limit, belong to the kernel, which dispatches by them.
 // This package validates and applies the commands that change them. A job counts toward the queue
@@ -39,8 +40,8 @@ func (c Checker) Check() {
 		if q.Live != want.Live || q.Ended != want.Ended {
 			c.Bad("queue %s has jobs %v, ended %v, and says %v, %v", q.Name, want.Live, want.Ended, q.Live, q.Ended)
 		}
-		if q.Deleted && useOf(q, c.M.Limits) != "" {
-			c.Bad("queue %s is deleted, and has %s", q.Name, useOf(q, c.M.Limits))
+		if q.Deleted && useOf(q, nil) != "" {
+			c.Bad("queue %s is deleted, and has %s", q.Name, useOf(q, nil))
 		}
 		total.Jobs += q.Live.Jobs
 		total.Bytes += q.Stored()

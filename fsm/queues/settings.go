@@ -39,7 +39,7 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
-	t.M.Names.UseQueue(q)
+	t.M.UseQueue(q)
 	t.setQuotaAndRetention(q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
