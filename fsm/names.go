@@ -523,6 +523,10 @@ type (
 	Subject = view.Subject
 	// LongAttempt is an attempt that has run for long, or that should have stopped.
 	LongAttempt = view.LongAttempt
+	// RouteCensus describes the tasks of a route that back off, are delayed or keep restarting.
+	RouteCensus = view.RouteCensus
+	// DeadWorkflow summarizes the dead jobs of one workflow.
+	DeadWorkflow = dead.DeadWorkflow
 	// FailingWorker is a worker whose latest attempts of a task have all failed.
 	FailingWorker = view.FailingWorker
 	// HeldFunction describes the held jobs of one durable function.

@@ -134,6 +134,22 @@ func (m *Machine) LastSuccesses(namespace string) map[string]int64 {
 	return m.Meters.LastSuccesses(namespace)
 }
 
+// FailedAttempts returns the failed attempts that this node has seen since it started, for up to
+// limit routes. The zero Route has the sum of the others.
+func (m *Machine) FailedAttempts(limit int) map[meter.Route]uint64 {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	return m.Meters.Failed(limit)
+}
+
+// Alternations returns how often this node has seen other workers succeed between a session's
+// failures.
+func (m *Machine) Alternations(session uint64, f dispatch.Failures) uint64 {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	return m.Meters.Alternations(session, f.Kind, f.FirstMS)
+}
+
 // BacklogView returns a view, which the caller must close, and the value of txn.MeterReading.Routes
 // at the same index.
 func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err error) {

@@ -14,6 +14,8 @@ type FailingWorker struct {
 	Worker, Task    string
 	Failures        uint64
 	FirstMS, LastMS int64 // wall times of those failures
+	// Alternations is how often this node has seen another worker succeed between two of them.
+	Alternations uint64
 }
 
 // FailingWorkers lists the live workers of a namespace that have failed a task at least the given
@@ -33,7 +35,11 @@ func (v View) FailingWorkers(namespace string, times uint64) (all []FailingWorke
 			task := dispatch.DecodeKind(f.Kind, v.Disk.MustGet(record.KeyKind(f.Kind))).Name
 			healthy[task]--
 			if f.Count >= times {
-				all = append(all, FailingWorker{s.ID, s.Worker, task, f.Count, v.State.Shown(f.FirstMS), v.State.Shown(f.LastMS)})
+				all = append(all, FailingWorker{
+					Session: s.ID, Worker: s.Worker, Task: task, Failures: f.Count,
+					FirstMS: v.State.Shown(f.FirstMS), LastMS: v.State.Shown(f.LastMS),
+					Alternations: v.M.Alternations(s.ID, f),
+				})
 			}
 		}
 	}

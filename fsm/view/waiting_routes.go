@@ -61,6 +61,7 @@ type WaitingRoute struct {
 	More  bool
 	// Free is the oldest task that no limit holds back, and Throttled the oldest of the others.
 	Free, Throttled WaitingTask
+	MoreLanes       bool // not all fairness keys were read, so there may be older tasks
 }
 
 // WaitingTask is the first task of a lane.
@@ -69,6 +70,8 @@ type WaitingTask struct {
 	SinceMS   int64 // 0: there is none
 	Partition string
 	Limit     string // of a throttled task: what holds it back
+	Throttle  dispatch.Throttle
+	Holder    slotHolder
 
 	ref record.TaskRef
 }
@@ -89,31 +92,37 @@ const (
 func (v View) WaitingRoutes(namespace string) (all []WaitingRoute, err error) {
 	defer record.Catch(&err)
 	var sessions []*dispatch.Session
+	holders := &slotHolders{v: v, leases: map[uint64][]heldLease{}}
 	for k, b := range v.Disk.ScanTag(record.TagSession) {
 		s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b))
-		if s.Namespace == namespace && !s.Draining && s.SilenceMS(v.NowMS()) < awayMS {
+		if s.Namespace != namespace {
+			continue
+		}
+		holders.sessions = append(holders.sessions, s)
+		if !s.Draining && s.SilenceMS(v.NowMS()) < awayMS {
 			sessions = append(sessions, s)
 		}
 	}
 	for k, b := range v.Disk.ScanTag(record.TagQueue) {
 		if q := dispatch.DecodeQueue(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); q.Namespace == namespace && q.Pending > 0 {
 			serving := slices.DeleteFunc(slices.Clone(sessions), func(s *dispatch.Session) bool { return s.Group(q.ID) == nil })
-			all = append(all, v.waitingIn(q, serving)...)
+			all = append(all, v.waitingIn(q, serving, holders)...)
 		}
 	}
 	return all, nil
 }
 
-func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session) (all []WaitingRoute) {
+func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session, holders *slotHolders) (all []WaitingRoute) {
 	low := record.BigEndian.AppendUint32(record.NewKey(record.TagRunnable), q.ID)
 	it := v.Disk.Iter(low, record.PrefixEnd(low))
 	defer func() { record.Must(it.Close()) }()
 	for ok, read := it.First(), 0; ok && read < maxLanesOfQueue; {
 		kind := record.ParseRunnable(it.Key()).Kind
 		prefix := record.BigEndian.AppendUint32(slices.Clip(low), kind)
-		r := v.waitingRoute(q, kind, sessions)
+		r, workers := v.waitingRoute(q, kind, sessions)
 		for lanes := 0; ok && bytes.HasPrefix(it.Key(), prefix); lanes, read = lanes+1, read+1 {
 			if lanes == maxLanesOfRoute {
+				r.MoreLanes = true
 				ok = it.SeekGE(record.PrefixEnd(prefix))
 				break
 			}
@@ -125,8 +134,13 @@ func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session) (all []
 		for _, t := range []*WaitingTask{&r.Free, &r.Throttled} {
 			if t.SinceMS != 0 {
 				t.Subject = v.subject(t.ref)
+				t.SinceMS = v.waitingSince(t)
 			}
 		}
+		if r.Free.SinceMS != 0 {
+			r.Free.Holder = holders.ofSlots(workers, q.ID)
+		}
+		r.Throttled.Holder = holders.ofLimit(r.Throttled.Throttle.Limit, q.ID, r.Throttled.Partition)
 		if r.Workers == 0 {
 			r.Tasks, r.More = v.countWaiting(prefix)
 		}
@@ -135,18 +149,35 @@ func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session) (all []
 	return all
 }
 
-func (v View) waitingRoute(q *dispatch.Queue, laneKind uint32, sessions []*dispatch.Session) WaitingRoute {
+// waitingSince corrects the time of a task's position, if the task has run since then.
+func (v View) waitingSince(t *WaitingTask) int64 {
+	j := job.ReadJob(v.Disk, t.ref.Job)
+	if j == nil {
+		return t.SinceMS
+	}
+	tk := v.storedTask(j, &v.StoredGraph(j.Graph).Steps[t.ref.Step], t.ref)
+	if tk == nil {
+		return t.SinceMS
+	}
+	return v.State.Shown(job.WaitingSince(v.Disk, t.ref, tk.Tries, v.State.Elapsed(t.SinceMS)))
+}
+
+// waitingRoute returns a route without its tasks, and those of the sessions that can run them.
+func (v View) waitingRoute(
+	q *dispatch.Queue, laneKind uint32, sessions []*dispatch.Session,
+) (r WaitingRoute, workers []*dispatch.Session) {
 	kind, version, isolated := dispatch.SplitLaneKind(v.Disk, laneKind)
-	r := WaitingRoute{
+	r = WaitingRoute{
 		Queue: q.Name, Task: dispatch.DecodeKind(kind, v.Disk.MustGet(record.KeyKind(kind))).Name, Version: version,
 		Isolated: isolated, QueueWorkers: len(sessions),
 	}
 	for _, s := range sessions {
 		if offers(s, r.Task) && (version == "" || s.Version == version) {
-			r.Workers++
+			workers = append(workers, s)
 		}
 	}
-	return r
+	r.Workers = len(workers)
+	return r, workers
 }
 
 // addLane keeps the first task of a lane if it is the route's oldest of its sort.
@@ -154,6 +185,7 @@ func (v View) addLane(r *WaitingRoute, q *dispatch.Queue, t WaitingTask) {
 	oldest := &r.Free
 	if held := v.M.ThrottleOf(meter.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, t.Partition); held.Held {
 		oldest, t.Limit = &r.Throttled, throttleText(held, r.Task, t.Partition)
+		t.Throttle = held
 	}
 	if oldest.SinceMS == 0 || t.SinceMS < oldest.SinceMS {
 		*oldest = t

@@ -181,6 +181,21 @@ func (v View) Deliveries(namespace, endpoint string, state DeliveryState, before
 	return all, 0, nil
 }
 
+// LastDeliveredMS returns the time of an endpoint's latest successful delivery, or 0 if none is
+// kept.
+func (v View) LastDeliveredMS(endpoint uint64) (ms int64, err error) {
+	defer record.Catch(&err)
+	it := v.Disk.Iter(keyEnded(endpoint, 0), keyEnded(endpoint, ^uint64(0)))
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for ok := it.Last(); ok; ok = it.Prev() { // at most EndedMax
+		r := record.DeliveryRef{Endpoint: endpoint, Seq: record.BigEndian.Uint64(it.Value())}
+		if d := decodeDelivery(r, v.Disk.MustGet(keyDelivery(r))); d.state == DeliveryDelivered {
+			return v.State.Shown(d.endedMS), nil
+		}
+	}
+	return 0, nil
+}
+
 // DueDeliveries calls f for an endpoint's pending deliveries that are due at or after from, in
 // order of due time, until f returns false. A delivery that is stored after the view was taken is
 // due no earlier than the view's time. Both from and DueMS are elapsed times, so changing the wall

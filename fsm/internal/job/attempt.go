@@ -119,3 +119,21 @@ func (k Committed) LastError(ref record.TaskRef, end []byte) (last *fsmpb.Error)
 	})
 	return last
 }
+
+// ReadAttempt returns the nth recorded attempt of a task, and whether it is still kept.
+func ReadAttempt(r Reader, ref record.TaskRef, n uint32) (a Attempt, ok bool) {
+	if b := r.Get(record.KeyAttempt(ref, n)); b != nil {
+		return *DecodeAttempt(b), true
+	}
+	return a, false
+}
+
+// WaitingSince returns when a queued task began to wait, given Task.Tries and the time of its
+// position in the queue. A released task keeps its position, but did not wait while it ran.
+func WaitingSince(r Reader, ref record.TaskRef, tries uint32, positionMS int64) int64 {
+	if tries == 0 {
+		return positionMS
+	}
+	last, _ := ReadAttempt(r, ref, tries)
+	return max(positionMS, last.Ended)
+}

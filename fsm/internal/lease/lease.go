@@ -21,7 +21,7 @@ func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Attem
 	startAttemptTimeout(t, sp, ref, tk, l)
 	t.M.AddLease(g, h.Fence, l, part)
 	t.SaveLease(h.Session, h.Fence, l)
-	t.MeterStart(j, ref, 1)
+	t.MeterStart(j, ref, tk.Tries, 1)
 	t.M.State.Grants++
 }
 

@@ -7,7 +7,10 @@
 // standard library.
 package meter
 
-import "math/bits"
+import (
+	"cmp"
+	"math/bits"
+)
 
 const (
 	// SampleMS is the length of the interval that one Sample covers, in the log's wall time.
@@ -19,6 +22,11 @@ const (
 
 // Route identifies a task type in a queue.
 type Route struct{ Namespace, Queue, Task string }
+
+// Compare orders routes by namespace, queue and task.
+func (r Route) Compare(to Route) int {
+	return cmp.Or(cmp.Compare(r.Namespace, to.Namespace), cmp.Compare(r.Queue, to.Queue), cmp.Compare(r.Task, to.Task))
+}
 
 // Histogram counts durations of up to 49 days in four buckets for each power of two.
 type Histogram [124]uint32
@@ -68,6 +76,8 @@ type Meter struct {
 	route       Route
 	Waiting     int64 // change in runnable tasks since the machine was opened
 	SucceededMS int64 // wall time of the latest success since then, or 0
+	LastSuccess Span
+	Failed      uint64 // attempts since then
 	sample      *Sample
 	round       uint64 // Meters.round when sample was created
 }
@@ -84,6 +94,7 @@ type Meters struct {
 	round         uint64 // advances with each interval and each Take
 	intervalEndMS int64
 	lost          []LostWorker
+	streaks       map[uint64]map[uint32]streak // by session and kind
 }
 
 // Of returns the meter of a route, which it creates if necessary. Beyond maxMeters, new routes
@@ -121,6 +132,24 @@ func (ms *Meters) LastSuccesses(namespace string) map[string]int64 {
 		if m.route.Namespace == namespace {
 			all[m.route.Task] = max(all[m.route.Task], m.SucceededMS)
 		}
+	}
+	return all
+}
+
+// Failed returns Meter.Failed for the first limit routes that were used, and the sum of the others
+// under the zero Route. A route never changes sides, so no count decreases.
+func (ms *Meters) Failed(limit int) map[Route]uint64 {
+	all := map[Route]uint64{}
+	others := ms.overflow.Failed
+	for _, m := range ms.all {
+		if len(all) < limit {
+			all[m.route] = m.Failed
+		} else {
+			others += m.Failed
+		}
+	}
+	if len(ms.all) > limit {
+		all[Route{}] = others
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
@@ -27,15 +28,15 @@ func meterOf(sp *job.StepPlan, ref record.TaskRef) *meter.Meter {
 }
 
 // MeterStart counts n attempts that start now, and their queue wait. For the items of a map, the
-// wait is measured from the start of their step.
-func (t *Tx) MeterStart(j *job.Job, ref record.TaskRef, n uint32) {
+// wait is measured from the start of their step. tries is the task's job.Task.Tries.
+func (t *Tx) MeterStart(j *job.Job, ref record.TaskRef, tries, n uint32) {
 	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
 		seq := j.Steps[ref.Step].Seq
 		if int(ref.Step) < len(j.Groups) && j.Groups[ref.Step] != nil {
 			seq = j.Groups[ref.Step].Seq
 		}
 		s.Started += uint64(n)
-		s.Wait.Add(t.Now-meta.SeqTimeMS(seq), n)
+		s.Wait.Add(t.Now-job.WaitingSince(t, ref, tries, meta.SeqTimeMS(seq)), n)
 	}
 }
 
@@ -45,13 +46,26 @@ func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.AttemptEnd, grante
 		return
 	}
 	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
+		m := meterOf(&j.Plan.Steps[ref.Step], ref)
 		if why == job.EndSuccess {
 			s.Succeeded += uint64(n)
-			meterOf(&j.Plan.Steps[ref.Step], ref).SucceededMS = t.Wall
+			m.SucceededMS = t.Wall
+			m.LastSuccess = meter.Span{StartMS: grantedMS, EndMS: t.Now}
 		} else {
 			s.Failed += uint64(n)
+			m.Failed += uint64(n)
 		}
 		s.Run.Add(t.Now-grantedMS, n)
+	}
+}
+
+// MeterWorkerFailure notes the failure of the attempt under lease l, which s.Failures already
+// counts.
+func (t *Tx) MeterWorkerFailure(j *job.Job, s *dispatch.Session, l *dispatch.Lease) {
+	m := meterOf(&j.Plan.Steps[l.Ref.Step], l.Ref)
+	i := slices.IndexFunc(s.Failures, func(f dispatch.Failures) bool { return f.Kind == l.Kind })
+	if m != nil && i >= 0 && t.M.Meters.Counts(t.Index) {
+		t.M.Meters.AddToStreak(m, s.ID, l.Kind, s.Failures[i].FirstMS, meter.Span{StartMS: l.GrantedMS, EndMS: t.Now})
 	}
 }
 

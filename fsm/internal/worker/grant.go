@@ -225,7 +225,7 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	t.M.Hooks.JobGranted(t, j)
 
 	t.M.AddRangeLeases(g, sp.Kind, n)
-	t.MeterStart(j, x.Ref, n)
+	t.MeterStart(j, x.Ref, 0, n)
 	t.M.State.Grants += uint64(n)
 	t.M.AddRange(x)
 	t.NewRanges = append(t.NewRanges, x)

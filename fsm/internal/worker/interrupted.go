@@ -21,12 +21,8 @@ func shutdownError(s *dispatch.Session) *fsmpb.Error {
 // ended with shutdownError.
 func countShutdowns(t *txn.Tx, ref record.TaskRef, tk *job.Task) (count uint32) {
 	for n := tk.Tries; job.AttemptKept(n, tk.Tries); n-- {
-		b := t.Get(record.KeyAttempt(ref, n))
-		if b == nil {
-			break
-		}
-		a := job.DecodeAttempt(b)
-		if a.Why != job.EndReleased {
+		a, ok := job.ReadAttempt(t, ref, n)
+		if !ok || a.Why != job.EndReleased {
 			break
 		}
 		if a.Err.GetType() == errorShutdown {

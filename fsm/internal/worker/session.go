@@ -218,6 +218,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	}
 	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
 	t.M.RemoveSession(s)
+	t.M.Meters.EndStreaks(s.ID)
 	if c.Lost {
 		t.M.State.SessionsLost++
 		report.file(t, s)
