@@ -21,6 +21,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/metrics"
@@ -212,7 +213,7 @@ func (n *Node) apiConfig() api.Config {
 		Zones:        n.cfg.zones,
 		Acknowledged: n.cfg.Acknowledged,
 		DropLease:    n.cfg.DropLease,
-		Metrics:      metrics.New(n, n.latencies),
+		NewMetrics:   n.newMetrics,
 		History:      n.history.Store,
 		Changes:      n.changesAfter,
 		BackedUp:     n.noteBackup,
@@ -229,6 +230,10 @@ func (n *Node) apiConfig() api.Config {
 		TokensNoted:         n.tokens.set.Load,
 		MayForwardUnchecked: n.mayForwardUnchecked,
 	}
+}
+
+func (n *Node) newMetrics(survey func() (*problems.Survey, error)) http.Handler {
+	return metrics.New(n, n.latencies, metrics.NewProblems(n, survey, n.logger))
 }
 
 func (n *Node) openLogs() error {

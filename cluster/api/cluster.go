@@ -57,21 +57,8 @@ func (s *server) ClusterStatus(
 		}
 	}
 	st := s.host.Status()
-	res := &apiv1.ClusterStatusResponse{
-		ClusterId: st.ClusterID, NodeId: st.NodeID, LeaderId: st.LeaderID, LeaderAddress: st.LeaderAddress, Term: st.Term,
-		CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, FlushedIndex: st.FlushedIndex,
-		FirstLogIndex: st.FirstLogIndex, LastLogIndex: st.LastLogIndex, LogBytes: st.LogBytes,
-		Version: st.Version, ClusterVersion: st.ClusterVersion, NewestVersion: st.NewestVersion, NowMs: st.ClockMS,
-		ElapsedMs: st.ElapsedMS, WallMs: st.WallMS,
-		MembersIndex: st.MembersIndex, Process: st.Process, Advertised: st.Advertised, Founders: st.Founders, DiskFull: st.DiskFull,
-		Disk: &apiv1.NodeDisk{
-			FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting, PausedMs: st.Disk.PausedMS,
-		},
-		Connections: &apiv1.NodeConnections{Open: st.Load.Streams, Limit: st.Load.MaxStreams, Refused: st.Load.RejectedStreams},
-		Proxied:     s.proxied(ctx), AbsentFounders: st.AbsentFounders, SnapshotTooLarge: st.SnapshotTooLarge,
-		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
-	}
-	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
+	res := briefStatus(&st)
+	res.Proxied = s.proxied(ctx)
 	switch {
 	case len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork: // the rest covers all namespaces
 	case req.Msg.GetWithInternalErrors():
@@ -84,30 +71,60 @@ func (s *server) ClusterStatus(
 		}
 		res.InternalErrors = convert.InternalErrors(stored)
 	case !req.Msg.GetBrief():
-		v := s.host.Machine().View()
-		res.Counters = convert.Counters(v.Counters())
-		res.Disk.StateBytes, res.Disk.KeptBytes = st.Disk.StateBytes, st.Disk.KeptBytes
-		convert.AddIncidents(res, s.host.Machine(), v)
-		for _, l := range s.host.Machine().SharedLimits(v) {
-			res.SharedLimits = append(res.SharedLimits, &apiv1.SharedLimit{Name: l.Name, Used: l.Used, Limit: l.Limit, Namespace: l.Namespace})
-		}
-		res.Safeguards = s.safeguards(&st)
-		if st.DiskFull || st.Disk.Rejecting != "" || st.Disk.PausedMS != 0 {
-			if d, err := v.LargestData(); err == nil { // the status is of use without it
-				res.Largest = &apiv1.StoredData{Namespace: d.Namespace, Queue: d.Queue, Kind: d.Kind, Bytes: d.Bytes}
-			}
-		}
-		v.Close()
+		s.addStatusDetails(res, &st)
 	}
+	response := connect.NewResponse(res)
+	response.Header().Set(tokenprobe.ChecksHeader, "1")
+	return response, nil
+}
+
+// briefStatus converts the part of a status that every caller may see.
+func briefStatus(st *Status) *apiv1.ClusterStatusResponse {
+	res := &apiv1.ClusterStatusResponse{
+		ClusterId: st.ClusterID, NodeId: st.NodeID, LeaderId: st.LeaderID, LeaderAddress: st.LeaderAddress,
+		Term: st.Term, CommitIndex: st.CommitIndex, AppliedIndex: st.AppliedIndex, FlushedIndex: st.FlushedIndex,
+		FirstLogIndex: st.FirstLogIndex, LastLogIndex: st.LastLogIndex, LogBytes: st.LogBytes,
+		Version: st.Version, ClusterVersion: st.ClusterVersion, NewestVersion: st.NewestVersion, NowMs: st.ClockMS,
+		ElapsedMs: st.ElapsedMS, WallMs: st.WallMS,
+		MembersIndex: st.MembersIndex, Process: st.Process, Advertised: st.Advertised, Founders: st.Founders,
+		DiskFull: st.DiskFull,
+		Disk: &apiv1.NodeDisk{
+			FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting,
+			PausedMs: st.Disk.PausedMS,
+		},
+		Connections: &apiv1.NodeConnections{
+			Open: st.Load.Streams, Limit: st.Load.MaxStreams, Refused: st.Load.RejectedStreams,
+		},
+		AbsentFounders: st.AbsentFounders, SnapshotTooLarge: st.SnapshotTooLarge,
+		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
+	}
+	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
 	for _, n := range st.Nodes {
 		res.Nodes = append(res.Nodes, &apiv1.Node{Id: n.ID, RaftAddress: n.RaftAddress, ApiAddress: n.APIAddress,
 			Voter: n.Voter, Leader: n.Leader, Reachable: n.Reachable, AppliedIndex: n.AppliedIndex,
 			NewestVersion: n.NewestVersion, Behind: n.Behind, StalledMs: n.Stalled.Milliseconds(),
 			ClockAheadMs: n.ClockAhead.Milliseconds()})
 	}
-	response := connect.NewResponse(res)
-	response.Header().Set(tokenprobe.ChecksHeader, "1")
-	return response, nil
+	return res
+}
+
+// addStatusDetails adds the part that covers all namespaces.
+func (s *server) addStatusDetails(res *apiv1.ClusterStatusResponse, st *Status) {
+	v := s.host.Machine().View()
+	res.Counters = convert.Counters(v.Counters())
+	res.Disk.StateBytes, res.Disk.KeptBytes = st.Disk.StateBytes, st.Disk.KeptBytes
+	convert.AddIncidents(res, s.host.Machine(), v)
+	for _, l := range s.host.Machine().SharedLimits(v) {
+		res.SharedLimits = append(res.SharedLimits,
+			&apiv1.SharedLimit{Name: l.Name, Used: l.Used, Limit: l.Limit, Namespace: l.Namespace})
+	}
+	res.Safeguards = s.safeguards(st)
+	if st.DiskFull || st.Disk.Rejecting != "" || st.Disk.PausedMS != 0 {
+		if d, err := v.LargestData(); err == nil { // the status is of use without it
+			res.Largest = &apiv1.StoredData{Namespace: d.Namespace, Queue: d.Queue, Kind: d.Kind, Bytes: d.Bytes}
+		}
+	}
+	v.Close()
 }
 
 // membershipError turns a plain error of a membership change into a rejection, because its message

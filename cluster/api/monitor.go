@@ -152,9 +152,7 @@ func (s *server) GetHistory(
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	status := s.host.Status()
-	r := s.cfg.History.Get(key, time.Duration(min(q.GetRangeMs(), 1<<40))*time.Millisecond,
-		cmp.Or(status.WallMS, s.cfg.Now().UnixMilli()))
+	r := s.cfg.History.Get(key, time.Duration(min(q.GetRangeMs(), 1<<40))*time.Millisecond, s.wallMS())
 	res := &apiv1.GetHistoryResponse{StartMs: r.StartMS, StepMs: r.StepMS, Untracked: r.Untracked}
 	for _, p := range r.Points {
 		res.Points = append(res.Points, convert.HistoryPoint(p))

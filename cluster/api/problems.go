@@ -3,12 +3,12 @@ package api
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -21,90 +21,109 @@ var _ = declare("ListProblems", policy{roles: authz.Read, scope: authz.Namespace
 func (s *server) ListProblems(
 	ctx context.Context, req *connect.Request[apiv1.ListProblemsRequest],
 ) (*connect.Response[apiv1.ListProblemsResponse], error) {
-	return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListProblems, s.listProblems)
-}
-
-func (s *server) listProblems(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1.ListProblemsResponse, error) {
-	ns, err := convert.ParseNamespace(q.GetNamespace())
-	if err != nil {
-		return nil, err
-	}
-	now := cmp.Or(s.host.Status().WallMS, s.cfg.Now().UnixMilli())
-	facts := &problems.Facts{Namespace: ns, NowMS: now, Timelines: s.cfg.History.Timelines(ns, now), Lost: s.cfg.History.Lost(ns)}
-	facts.CommonError = func(task string) string {
-		retries, err := s.listRetries(v, &apiv1.ListRetriesRequest{Namespace: ns, Task: task})
-		if err != nil || len(retries.GetGroups()) == 0 { // the problem stands without its error
-			return ""
-		}
-		return retries.GetGroups()[0].GetMessage()
-	}
-	queues, err := v.Queues()
-	if err != nil {
-		return nil, err
-	}
-	for i := range queues {
-		if queues[i].Namespace == ns {
-			facts.Queues = append(facts.Queues, convert.Queue(&queues[i]))
-		}
-	}
-	s.addWaits(facts.Queues...)
-	if facts.Waiting, err = v.WaitingRoutes(ns); err != nil {
-		return nil, err
-	}
-	if facts.Attempts, err = v.LongAttempts(ns, now-problems.LongAttempt.Milliseconds()); err != nil {
-		return nil, err
-	}
-	if facts.Failing, err = v.FailingWorkers(ns, problems.MinWorkerFailures); err != nil {
-		return nil, err
-	}
-	if facts.Held, err = v.HeldFunctions(); err != nil {
-		return nil, err
-	}
-	if facts.Conflicts, err = v.GraphConflicts(ns); err != nil {
-		return nil, err
-	}
-	if len(facts.Failing) > 0 {
-		facts.Succeeded = s.host.Machine().LastSuccesses(ns)
-	}
-	if err := s.addBlockedWork(v, facts); err != nil {
-		return nil, err
-	}
-	res := &apiv1.ListProblemsResponse{Problems: problems.Find(facts)}
-	if q.GetWithLostWorkers() {
-		res.LostWorkers = problems.LostWorkers(facts.Lost)
-	}
-	return res, nil
-}
-
-// maxSchedulesChecked limits the schedules of a namespace that are searched for problems.
-const maxSchedulesChecked = 10_000
-
-// addBlockedWork adds the facts about work that makes no progress, and so leaves no trace in rates.
-func (s *server) addBlockedWork(v *fsm.View, f *problems.Facts) error {
-	ids, _, err := s.jobs.Retrying(f.Namespace, "", "", maxRetriesRead)
-	for i, left := 0, maxRetriesRead; err == nil && i < len(ids) && left > 0; i++ {
-		err = v.EachRetry(ids[i], func(r fsm.RetryView) bool {
-			f.AddRetry(ids[i], r)
-			left--
-			return left > 0
+	return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListProblems,
+		func(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1.ListProblemsResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			all, err := s.sharedFacts(ctx, v, ns)
+			if err != nil {
+				return nil, err
+			}
+			res := new(apiv1.ListProblemsResponse)
+			if q.GetWithLostWorkers() {
+				res.LostWorkers = problems.LostWorkers(s.cfg.History.Lost(ns))
+			}
+			res.Problems, err = s.findProblems(v, *all[ns])
+			return res, err
 		})
-	}
-	if err != nil {
-		return err
-	}
-	f.KeyWaiters = map[fsm.JobID]uint64{}
-	for _, a := range f.Attempts {
-		if f.KeyWaiters[a.Job], err = v.KeyWaiters(a.Job); err != nil {
-			return err
-		}
-	}
-	for after, read := "", 0; read == 0 || after != "" && read < maxSchedulesChecked; read += 100 {
-		var page []*fsm.ScheduleView
-		if page, after, err = v.Schedules(f.Namespace, after, 100); err != nil {
-			return err
-		}
-		f.Schedules = append(f.Schedules, slices.DeleteFunc(page, func(s *fsm.ScheduleView) bool { return s.Holding == nil })...)
-	}
-	f.FailedCompensations, f.MissingCompensations, err = v.FailedCompensations(f.Namespace)
-	return err
 }
+
+// surveyProblems finds the problems of the cluster and of all namespaces, for the metrics.
+func (s *server) surveyProblems() (*problems.Survey, error) {
+	node := s.host.Status()
+	status := briefStatus(&node)
+	s.addStatusDetails(status, &node)
+	survey := &problems.Survey{Problems: map[string][]*apiv1.Problem{"": checks.WithProblems(status, nil)}}
+	if status.GetLeaderId() == "" { // in the state of a node that is cut off, all work seems to have stalled
+		return survey, nil
+	}
+	v := s.host.Machine().View()
+	defer v.Close()
+	all, err := s.sharedFacts(context.Background(), v, "default")
+	if err != nil {
+		return nil, err
+	}
+	for ns, f := range all {
+		if survey.Problems[ns], err = s.findProblems(v, *f); err != nil {
+			return nil, err
+		}
+		survey.Census = append(survey.Census, f.Census...)
+	}
+	return survey, nil
+}
+
+// findProblems completes a copy of the facts, so that a survey holds those of one namespace at a
+// time.
+func (s *server) findProblems(v *fsm.View, f problems.Facts) ([]*apiv1.Problem, error) {
+	f.Timelines = s.cfg.History.Timelines(f.Namespace, f.NowMS)
+	f.Lost = s.cfg.History.Lost(f.Namespace)
+	if err := f.Read(v); err != nil {
+		return nil, err
+	}
+	return problems.Find(&f), nil
+}
+
+// sharedFacts reads what the state lists only for the whole cluster, and divides it by namespace.
+// The result has the given namespace even if that is empty.
+func (s *server) sharedFacts(ctx context.Context, v *fsm.View, namespace string) (map[string]*problems.Facts, error) {
+	m := s.host.Machine()
+	common := problems.Facts{NowMS: s.wallMS(), ClusterFull: m.Full() >= 1, HasBulk: m.Version() >= fsm.VersionBulk}
+	census, censusErr := s.census.Get(ctx)
+	namespaces, namespacesErr := v.Namespaces()
+	queues, queuesErr := v.Queues()
+	workers, workersErr := v.Sessions()
+	held, heldErr := v.HeldFunctions()
+	if err := cmp.Or(censusErr, namespacesErr, queuesErr, workersErr, heldErr); err != nil {
+		return nil, err
+	}
+	common.Held = held
+	all := map[string]*problems.Facts{}
+	of := func(ns string) *problems.Facts {
+		if all[ns] == nil {
+			all[ns] = new(common)
+			all[ns].Namespace = ns
+		}
+		return all[ns]
+	}
+	of(namespace)
+	for _, n := range namespaces {
+		of(n.Name).Usage = n
+	}
+	for _, r := range census {
+		f := of(r.Namespace)
+		f.Census = append(f.Census, r)
+	}
+	for _, w := range workers {
+		f := of(w.Namespace)
+		f.Workers = append(f.Workers, w)
+	}
+	converted := make([]*apiv1.Queue, len(queues))
+	for i := range queues {
+		converted[i] = convert.Queue(&queues[i])
+		f := of(queues[i].Namespace)
+		f.Queues = append(f.Queues, converted[i])
+	}
+	s.addWaits(converted...)
+	return all, nil
+}
+
+func (s *server) takeCensus() ([]*fsm.RouteCensus, error) {
+	v := s.host.Machine().View()
+	defer v.Close()
+	return v.Census(s.wallMS())
+}
+
+// wallMS returns the cluster's time, or this node's if that is not known.
+func (s *server) wallMS() int64 { return cmp.Or(s.host.Status().WallMS, s.cfg.Now().UnixMilli()) }

@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
+	"github.com/fanfold/fanfold/cluster/internal/problems"
 	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/cluster/openapi"
 	"github.com/fanfold/fanfold/cluster/people"
@@ -53,6 +54,8 @@ type Config struct {
 	Zones func() zones.Database
 	// Metrics serves GET /metrics. It may be nil.
 	Metrics http.Handler
+	// NewMetrics, if not nil, builds Metrics from the source of the node's problems.
+	NewMetrics func(survey func() (*problems.Survey, error)) http.Handler
 	// History is the node's metrics history. Default: an empty one.
 	History *history.Store
 	// Changes returns the applied entries after an index, encoded as backup.Change, or ErrLogCut.
@@ -102,6 +105,7 @@ type server struct {
 	workers workerCache
 	finder  *find.Finder
 	jobs    *jobindex.Index
+	census  problems.Paced[[]*fsm.RouteCensus]
 	auth    *authz.Authenticator
 
 	backupMS atomic.Int64 // when it last served a backup
@@ -149,6 +153,7 @@ func New(h Host, cfg Config) http.Handler {
 		finder: find.New(func() *fsm.View { return h.Machine().View() }),
 		jobs:   jobindex.New(h.Machine),
 	}
+	s.census.Compute = s.takeCensus
 	s.auth = s.authenticator()
 	json := plainjson.Codecs()
 	path, handler := apiv1connect.NewFanfoldHandler(s,
@@ -184,6 +189,9 @@ func New(h Host, cfg Config) http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(document())
 	})
+	if cfg.NewMetrics != nil {
+		cfg.Metrics = cfg.NewMetrics(s.surveyProblems)
+	}
 	if cfg.Metrics != nil {
 		mux.Handle("GET /metrics", s.withRelay(cfg.Metrics))
 	}

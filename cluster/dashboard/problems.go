@@ -42,9 +42,17 @@ func problemPage(ns string, p *apiv1.Problem) string {
 	switch code := p.GetCode(); {
 	case code == checks.Code:
 		return "cluster"
-	case code == "WORKER_LOST", code == "INTERRUPTED":
+	case code == "DEAD_JOBS", code == "NOT_COMPENSATED":
+		return address("dead", "namespace", ns)
+	case code == "SCHEDULE_REJECTED", code == "SCHEDULE_BLOCKED":
+		return address("schedules", "namespace", ns)
+	case code == "WEBHOOK_FAILING":
+		return address("webhooks", "namespace", ns)
+	case code == "INTERRUPTED" && p.GetJob() != "":
+		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)
+	case code == "WORKER_LOST":
 		return address("workers", "namespace", ns) + "#lost"
-	case code == "WORKER_STUCK", code == "WORKER_FAILING":
+	case code == "WORKER_STUCK", code == "WORKER_FAILING", code == "INTERRUPTED":
 		return address("workers", "namespace", ns)
 	case p.GetJob() != "" && (code == "SLOW_ATTEMPT" || code == "NOT_STOPPING" || code == "ISOLATION" || code == "HELD"):
 		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)

@@ -149,8 +149,9 @@ func TestMetrics_ThePageIsTrue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	text := scrape(t) + scrapeHeld(t) + scrapeProblems(t, 1)
 	var served, told []string
-	for _, m := range regexp.MustCompile(`(?m)^# HELP (fanfold_\w+) (.*)$`).FindAllStringSubmatch(scrape(t)+scrapeHeld(t), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^# HELP (fanfold_\w+) (.*)$`).FindAllStringSubmatch(text, -1) {
 		served = append(served, m[1]+": "+m[2])
 	}
 	for _, m := range regexp.MustCompile("(?m)^\\| `(fanfold_\\w+)` \\|[^|]*\\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {

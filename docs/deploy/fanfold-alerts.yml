@@ -85,8 +85,20 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} is off by {{ $value }} seconds.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldclockoff
-      - alert: FanfoldQueueWithoutWorkers
+      - alert: FanfoldProblem
         # A ServiceMonitor or PodMonitor renames Fanfold's label namespace to exported_namespace.
+        # max_over_time bridges the moments in which a failing task is between two attempts.
+        expr: |
+          max by (job, code, namespace, exported_namespace, queue, task)
+            (max_over_time(fanfold_problems{severe="true"}[1m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.job }} has a severe problem: {{ $labels.code }}{{ with $labels.queue }}, queue {{ . }}{{ end
+            }}{{ with $labels.task }}, task {{ . }}{{ end }}. Run fanfold doctor.
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldproblem
+      - alert: FanfoldQueueWithoutWorkers
         expr: |
           max by (job, namespace, exported_namespace, queue) (fanfold_queue_oldest_wait_seconds) > 120
           unless max by (job, namespace, exported_namespace, queue) (fanfold_queue_slots) > 0

@@ -331,3 +331,25 @@ tests:
         exp_samples:
           - {labels: '{alertname="FanfoldCertificateExpires"}', value: 1}
           - {labels: '{alertname="FanfoldTokenExpires"}', value: 1}
+  - name: a severe problem on two nodes, with a gap, that ends; a brief one; one that is not severe
+    interval: 30s
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x120}
+      - series: 'fanfold_problems{job="f", instance="n1", code="FAILING", severe="true", namespace="d", task="mail"}'
+        values: 1x19 stale 1x19 stale
+      - series: 'fanfold_problems{job="f", instance="n2", code="FAILING", severe="true", namespace="d", task="mail"}'
+        values: 1x19 stale 1x19 stale
+      - series: 'fanfold_problems{job="f", instance="n1", code="QUOTA_FULL", severe="true", namespace="d", queue="q"}'
+        values: _x16 1x2 stale
+      - series: 'fanfold_problems{job="f", instance="n1", code="DEAD_JOBS", severe="false", namespace="d"}'
+        values: 1x120
+    alert_rule_test:
+      - {alertname: FanfoldProblem, eval_time: 2m, exp_alerts: []}
+      - alertname: FanfoldProblem
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: f, code: FAILING, namespace: d, task: mail, severity: critical}
+            exp_annotations:
+              summary: 'f has a severe problem: FAILING, task mail. Run fanfold doctor.'
+              runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldproblem
+      - {alertname: FanfoldProblem, eval_time: 22m, exp_alerts: []}

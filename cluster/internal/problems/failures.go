@@ -73,6 +73,25 @@ func (e *episode) endedBy(line *history.Timeline, ms int64) bool {
 	return calm >= maxCalm.Milliseconds() || calm >= minCalm.Milliseconds() && e.within.refutedBy(e.after.succeeded)
 }
 
+// severe reports whether the episode is more than a few bad inputs: it has many failures, or
+// nothing but failures for long.
+func (e *episode) severe(line *history.Timeline) bool {
+	if e.within.failed >= manyFailures {
+		return true
+	}
+	var streak attempts
+	for _, in := range slices.Backward(line.Intervals[e.first:]) {
+		streak = streak.plus(attemptsIn(in))
+		if streak.succeeded > 0 {
+			break
+		}
+		if streak.excess() >= minExcess && line.Intervals[e.last].StartMS-in.EndMS >= stalledAfter.Milliseconds() {
+			return true
+		}
+	}
+	return false
+}
+
 // lastEpisode returns the latest episode that is worth reporting, or nil.
 func lastEpisode(line *history.Timeline) (reported *episode) {
 	var e *episode
@@ -158,15 +177,6 @@ func (f *Facts) failingTasks() (all []found) {
 	slices.SortStableFunc(all, func(a, b found) int {
 		return cmp.Or(byUrgency(a.Problem, b.Problem), cmp.Compare(failed[b.name], failed[a.name]))
 	})
-	for _, p := range all[:min(len(all), maxOfCode)] {
-		if p.EndedMs != 0 || f.CommonError == nil {
-			break
-		}
-		if text := f.CommonError(p.Task); text != "" {
-			p.Evidence += " The most common error: " + text
-			p.Command = f.command("job", "list", "--task", p.Task, "--state", "RETRY")
-		}
-	}
 	return all
 }
 
@@ -181,7 +191,9 @@ func (f *Facts) failing(line *history.Timeline, e *episode) *apiv1.Problem {
 		return humanize.Count(a.failed) + " of " + humanize.Plural(a.total(), "attempt")
 	}
 	if !e.endedBy(line, f.NowMS) {
-		p.Severe, p.Title, p.Advice = true, "Task "+line.Task+" is failing", advice
+		p.Severe = e.severe(line)
+		p.Title = "Task " + line.Task + " is failing"
+		p.Advice = advice
 		p.Evidence = fmt.Sprintf("%s failed in the last %s.%s", counts(e.within.plus(e.after)), f.age(p.SinceMs), began)
 		return p
 	}

@@ -2,44 +2,45 @@ package problems
 
 import (
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
+// A task is a problem after minRestarts restarts in a row, and a severe one after severeRestarts.
+// One rolling deploy can move it to a worker that is replaced next, but rarely that often.
 const (
-	// minInterruptions is how many shutdowns in a row must cut a task off before it is a problem.
-	minInterruptions = 3
-	// interruptionMatters is how long that problem is current. Deploys can be far apart.
-	interruptionMatters = time.Hour
+	minRestarts    = 3
+	severeRestarts = 5
 )
 
-// interruptedTasks reports the tasks that keep outlasting the grace period of their workers. That
+// interruptedTasks reports the tasks that keep outlasting the shutdown of their workers. That
 // counts neither as an attempt nor as a crash, so nothing else would ever end it.
 func (f *Facts) interruptedTasks() (all []found) {
-	seen := map[string]bool{}
-	for _, w := range f.Lost {
-		t := w.Interrupted
-		if w.Interruptions < minInterruptions || seen[t.Task] {
+	for _, r := range f.Census {
+		t := r.MostRestarted
+		if t.Times < minRestarts {
 			continue
 		}
-		seen[t.Task] = true
-		p := &apiv1.Problem{
-			Title: "Shutdowns keep interrupting task " + t.Task, Task: t.Task, Worker: w.Name, Job: t.Job, Step: t.Step, SinceMs: w.WallMS,
-			Evidence: fmt.Sprintf("It was cut off %d times in a row in job %s, most recently %s ago, when worker %s ended after a grace period of %s.",
-				w.Interruptions, t.Job, f.age(w.WallMS), w.Name, humanize.Millis(w.GraceMS)),
-			Advice: "Raise the grace period (stop_grace_period, terminationGracePeriodSeconds or TimeoutStopSec) above the worker's drain timeout, " +
-				"and let the task save checkpoints and stop when it is told to.",
-			Command: f.command("job", "attempts", t.Job),
+		p := about(&apiv1.Problem{
+			Severe: t.Times >= severeRestarts, Title: "Shutdowns keep interrupting task " + r.Task,
+			Queue: r.Queue, Task: r.Task, SinceMs: t.FirstMS,
+			Evidence: fmt.Sprintf("It has lost its work %d times in a row, most recently %s ago. It is %s.",
+				t.Times, f.age(t.LastMS), describe(t.Subject)),
+			Advice: "Let it finish before the next deploy. Then make it save checkpoints, " +
+				"or raise the worker's drain timeout.",
+			Command: f.command("job", "attempts", t.Job.String()),
+		}, t.Subject)
+		if i := slices.IndexFunc(f.Lost, func(w fsm.LostWorker) bool { return w.Interrupted.Job == p.Job }); i >= 0 {
+			p.Worker = f.Lost[i].Name
+			p.Evidence += fmt.Sprintf(" Worker %s ended after a grace period of %s.",
+				p.Worker, humanize.Millis(f.Lost[i].GraceMS))
+			p.Advice += " The grace period (stop_grace_period, terminationGracePeriodSeconds or TimeoutStopSec) " +
+				"must exceed that timeout."
 		}
-		if t.Item {
-			p.Shard = &t.Shard
-		}
-		if f.lasts(w.WallMS, interruptionMatters) {
-			p.Advice, p.EndedMs = "", w.WallMS
-		}
-		all = append(all, found{p, t.Task})
+		all = append(all, found{p, r.Task})
 	}
 	return all
 }

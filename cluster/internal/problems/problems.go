@@ -1,5 +1,6 @@
 // Package problems decides what needs attention in a namespace. The dashboard's overview, `fanfold
-// doctor` and `fanfold top` all show its list, which docs/reference/monitoring.md describes.
+// doctor`, `fanfold top` and the metrics all show its list, which
+// docs/reference/monitoring.md describes.
 //
 // Find is a pure function of its Facts. Each check looks at its own evidence only, so that one
 // problem never hides another.
@@ -30,21 +31,39 @@ type Facts struct {
 	Attempts   []fsm.LongAttempt // those that have run for LongAttempt
 	Timelines  []history.Timeline
 	Lost       []fsm.LostWorker    // newest first
-	Failing    []fsm.FailingWorker // those with MinWorkerFailures
+	Failing    []fsm.FailingWorker // those with minWorkerFailures
 	Held       []fsm.HeldFunction  // of all namespaces
 	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing
-	Retrying   map[string]*Retries // by task
+	Census     []*fsm.RouteCensus
+	Workers    []fsm.SessionView
 	Conflicts  []fsm.GraphConflict
 	Schedules  []*fsm.ScheduleView
 	KeyWaiters map[fsm.JobID]uint64 // for the jobs of Attempts
 	// The dead compensation jobs, and the dead jobs that could not get one; newest first.
 	FailedCompensations, MissingCompensations []fsm.DeadView
-	// CommonError returns the error that most retrying tasks of a name have, or "". It is called
-	// only for a few failing tasks, and may be nil.
-	CommonError func(task string) string
+
+	Dead        []*fsm.DeadWorkflow
+	MoreDead    bool // Dead covers only the newest jobs
+	Usage       fsm.NamespaceView
+	ClusterFull bool // the cluster has reached its quota
+	HasBulk     bool // the cluster version has bulk operations, and can lift pauses
+
+	endpoints []endpoint
+	scheduled map[fsm.Route]string // a schedule that needs each route
+}
+
+// Survey is what the metrics export.
+type Survey struct {
+	Problems map[string][]*apiv1.Problem // by namespace; "" has those of the cluster
+	Census   []*fsm.RouteCensus
 }
 
 const (
+	// stalledAfter is how long work may stand still before that is severe. A deploy, or an
+	// autoscaler that starts from zero, takes less.
+	stalledAfter = 5 * time.Minute
+	// manyFailures is the number of failed attempts or jobs that a few bad inputs do not explain.
+	manyFailures = 100
 	// endedFor is how long a problem is listed after its end.
 	endedFor = time.Hour
 	// maxOfCode limits the problems of one code that are listed singly. One more names the others.
@@ -73,11 +92,16 @@ var checks = []check{
 	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
 	{"NOT_COMPENSATED", (*Facts).failedCompensations, "more workflows have failed compensations", []string{"dead", "list"}},
+	{"DEAD_JOBS", (*Facts).deadJobs, "more workflows have dead jobs", []string{"dead", "groups"}},
+	{"QUOTA_FULL", (*Facts).fullQuotas, "more queues reject new jobs", []string{"queue", "list"}},
+	{"WEBHOOK_FAILING", (*Facts).failingEndpoints, "more endpoints fail", []string{"webhook", "endpoint", "list"}},
+	{"SCHEDULE_REJECTED", (*Facts).rejectedSchedules, "more schedules lost a run", []string{"schedule", "list"}},
 	{"SCHEDULE_BLOCKED", (*Facts).blockedSchedules, "more schedules are blocked", []string{"schedule", "list"}},
 	{"KEY_HELD", (*Facts).heldKeys, "more attempts hold keys that jobs wait for", []string{"job", "list", "--state", "STARTED"}},
 	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},
 	{"WORKER_LOST", (*Facts).lostWorkers, "more workers were lost", []string{"worker", "list", "--lost"}},
-	{"INTERRUPTED", (*Facts).interruptedTasks, "more tasks keep being interrupted by shutdowns", []string{"worker", "list", "--lost"}},
+	{"INTERRUPTED", (*Facts).interruptedTasks, "more tasks keep being interrupted by shutdowns",
+		[]string{"job", "list", "--state", "STARTED"}},
 	{"NOT_STOPPING", (*Facts).attemptsNotStopping, "more canceled tasks have not stopped", []string{"worker", "list"}},
 	{"ISOLATION", (*Facts).isolatingQueues, "more queues are isolating tasks", []string{"worker", "list", "--lost"}},
 	{"GRAPH_CONFLICT", (*Facts).conflictingGraphs, "more workflows have several graphs", []string{"workflow", "list"}},
@@ -156,6 +180,16 @@ func describe(s fsm.Subject) string {
 		text += ", which is part of " + s.TopWorkflow + " job " + s.Top.String()
 	}
 	return text
+}
+
+// intervals returns the timeline of a queue or a task, which may be empty.
+func (f *Facts) intervals(k history.Key) []history.Interval {
+	for _, line := range f.Timelines {
+		if line.Queue == k.Queue && line.Task == k.Task {
+			return line.Intervals
+		}
+	}
+	return nil
 }
 
 func (f *Facts) age(ms int64) string { return humanize.Millis(f.NowMS - ms) }

@@ -64,8 +64,9 @@ func TestFind_OneProblemHidesNoOther(t *testing.T) {
 		Lost: []fsm.LostWorker{{Name: "new", WallMS: ago(time.Minute)}, {Name: "new", WallMS: ago(time.Hour)}, {Name: "old", WallMS: ago(23 * time.Hour)}},
 	}))
 	want := []string{
-		"No worker runs task a in version v1", "No worker runs task b", "Worker w is stuck",
-		"Queue empty has no workers", "Worker new was lost", "Worker w has not stopped task c", "Queue all is isolating tasks", "Queue empty is paused",
+		"No worker runs task b", "Worker w is stuck", "Queue empty has no workers",
+		"No worker runs task a in version v1", "Worker new was lost", "Worker w has not stopped task c",
+		"Queue all is isolating tasks", "Queue empty is paused",
 		"Queue all is backed up", "Queue all is throttled", "Item 7 of a is slow", "An attempt of quick is slow",
 		"Queue idle had long waits", "Worker old was lost",
 	}
@@ -78,7 +79,8 @@ func TestFind_SumsUpManyProblemsOfOneCode(t *testing.T) {
 	f := Facts{Attempts: []fsm.LongAttempt{{Worker: "w", TimedOut: true}}}
 	for i := range 20 {
 		f.Queues = append(f.Queues, &apiv1.Queue{Name: fmt.Sprint("q", i), Pending: 1})
-		f.Waiting = append(f.Waiting, fsm.WaitingRoute{Queue: fmt.Sprint("q", i), Free: fsm.WaitingTask{SinceMS: now}})
+		f.Waiting = append(f.Waiting,
+			fsm.WaitingRoute{Queue: fmt.Sprint("q", i), Free: fsm.WaitingTask{SinceMS: ago(time.Hour)}})
 	}
 	all := find(f)
 	if len(all) != 7 || all[5].Title != "15 more queues have no workers" || !strings.HasSuffix(all[5].Evidence, "q19.") || all[6].Title != "Worker w is stuck" {
@@ -197,27 +199,56 @@ func TestLostWorkers_SayWhyAndWhatWasRequeued(t *testing.T) {
 }
 
 func TestFind_NamesAWorkerThatFailsWhatOthersComplete(t *testing.T) {
-	failing := func(session uint64, task string, last time.Duration) fsm.FailingWorker {
-		return fsm.FailingWorker{Session: session, Worker: fmt.Sprint("w", session), Task: task, Failures: 9, FirstMS: ago(last + time.Minute), LastMS: ago(last)}
+	failing := func(session uint64, task string, last time.Duration, alternations uint64) fsm.FailingWorker {
+		return fsm.FailingWorker{
+			Session: session, Worker: fmt.Sprint("w", session), Task: task, Failures: 9,
+			FirstMS: ago(last + time.Minute), LastMS: ago(last), Alternations: alternations,
+		}
 	}
-	got := titles(find(Facts{
-		Failing:   []fsm.FailingWorker{failing(1, "a", 0), failing(1, "b", 0), failing(2, "down", 0), failing(3, "a", 2*time.Hour)},
-		Succeeded: map[string]int64{"a": now, "b": now, "down": ago(61 * time.Second)},
-	}))
-	if diff := cmp.Diff([]string{"Worker w1 fails tasks that others complete"}, got); diff != "" {
+	var got []string
+	for _, p := range find(Facts{Failing: []fsm.FailingWorker{
+		failing(1, "a", 0, 1), failing(1, "b", 0, 3), failing(2, "down", 0, 0), failing(3, "a", 2*time.Hour, 8),
+		failing(4, "a", 0, 2),
+	}}) {
+		got = append(got, fmt.Sprint(p.Worker, " ", p.Severe))
+	}
+	if diff := cmp.Diff([]string{"w1 true", "w4 false"}, got); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestFind_OnlyRepeatedInterruptionsByShutdownsAreAProblem(t *testing.T) {
-	var lost []fsm.LostWorker
-	for times := range uint32(4) {
-		w := fsm.LostWorker{Name: "w", WallMS: now, GraceMS: 10_000, Requeued: 1, Interruptions: times + 1}
-		w.Interrupted.Task = "export"
-		lost = slices.Insert(lost, 0, w)
-		got := find(Facts{Lost: lost})
-		if want := int(times / 2); len(got) != want || want > 0 && !strings.Contains(got[0].Evidence, "a grace period of 10") {
-			t.Errorf("after %d interruptions: %v", times+1, got)
+	r := new(fsm.RouteCensus)
+	r.MostRestarted.Subject = fsm.Subject{Job: fsm.JobID{1}, Step: "export"}
+	lost := []fsm.LostWorker{{Name: "w", WallMS: now, GraceMS: 10_000, Requeued: 1}}
+	lost[0].Interrupted.Job = fsm.JobID{1}.String()
+	for times, want := range []int{0, 0, 0, 1, 1} {
+		r.MostRestarted.Times = uint32(times)
+		got := find(Facts{Lost: lost, Census: []*fsm.RouteCensus{r}})
+		if len(got) != want || want > 0 && !strings.Contains(got[0].Evidence, "a grace period of 10") {
+			t.Errorf("after %d interruptions: %v", times, got)
 		}
+	}
+}
+
+func TestFind_SuggestsOnlyCommandsThatTheClusterVersionHas(t *testing.T) {
+	retries := &fsm.RouteCensus{Route: fsm.Route{Task: "t"}}
+	retries.MostFailed.Times = 7
+	paused := fsm.WaitingTask{SinceMS: now, Limit: "paused", Throttle: fsm.Throttle{Held: true}}
+	var got []string
+	for _, p := range find(Facts{
+		Census:    []*fsm.RouteCensus{retries},
+		Queues:    []*apiv1.Queue{{Name: "q", Pending: 1, ThrottledWaitMs: 9000}},
+		Waiting:   []fsm.WaitingRoute{{Queue: "q", QueueWorkers: 1, Workers: 1, Throttled: paused}},
+		endpoints: []endpoint{{EndpointView: &fsm.EndpointView{Name: "e", Pending: 1, LastMS: now}}},
+	}) {
+		got = append(got, p.Command)
+	}
+	want := []string{
+		"fanfold job list --task t --state RETRY", "fanfold webhook delivery list --state PENDING e",
+		"fanfold explain " + fsm.JobID{}.String(),
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
 	}
 }

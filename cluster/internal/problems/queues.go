@@ -5,8 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -32,6 +34,10 @@ func older(a, b fsm.WaitingTask) fsm.WaitingTask {
 	}
 	return a
 }
+
+func freeTask(r *fsm.WaitingRoute) fsm.WaitingTask { return r.Free }
+
+func throttledTask(r *fsm.WaitingRoute) fsm.WaitingTask { return r.Throttled }
 
 func anyTask(r *fsm.WaitingRoute) fsm.WaitingTask { return older(r.Free, r.Throttled) }
 
@@ -75,10 +81,20 @@ func (f *Facts) queuesWithoutWorkers() []found {
 		if t.SinceMS == 0 {
 			return nil
 		}
+		// Throttled tasks give an autoscaler no reason to start a worker.
+		stalled := f.lasts(f.oldest(q.GetName(), freeTask).SinceMS, stalledAfter) && !f.ranLately(q.GetName())
 		return about(&apiv1.Problem{
-			Severe: !q.GetPaused(), Title: "Queue " + q.GetName() + " has no workers", Evidence: f.waiting(q.GetPending(), t) + partOf(t), SinceMs: t.SinceMS,
+			Severe: stalled && !q.GetPaused(), Title: "Queue " + q.GetName() + " has no workers",
+			Evidence: f.waiting(q.GetPending(), t) + partOf(t), SinceMs: t.SinceMS,
 			Advice: "Start a worker for the queue, or add it to a worker's queues.", Command: f.command("explain", t.Top.String()),
 		}, t.Subject)
+	})
+}
+
+// ranLately reports whether a queue had a worker within stalledAfter, however old its backlog is.
+func (f *Facts) ranLately(queue string) bool {
+	return slices.ContainsFunc(f.intervals(history.Key{Queue: queue}), func(in history.Interval) bool {
+		return in.Started+in.Succeeded > 0 && !f.lasts(in.EndMS, stalledAfter)
 	})
 }
 
@@ -96,13 +112,15 @@ func (f *Facts) tasksWithoutWorkers() (all []found) {
 		if r.More {
 			count = "Over " + count
 		}
+		paused := func(q *apiv1.Queue) bool { return q.GetName() == r.Queue && q.GetPaused() }
 		all = append(all, found{about(&apiv1.Problem{
-			Severe: true, Title: "No worker runs task " + name, Queue: r.Queue, Task: r.Task, SinceMs: t.SinceMS,
+			Severe: f.lasts(r.Free.SinceMS, stalledAfter) && !slices.ContainsFunc(f.Queues, paused),
+			Title:  "No worker runs task " + name, Queue: r.Queue, Task: r.Task, SinceMs: t.SinceMS,
 			Evidence: fmt.Sprintf("%s waiting in queue %s, the oldest for %s.%s", count, r.Queue, f.age(t.SinceMS), partOf(t)),
 			Advice:   advice, Command: f.command("explain", t.Top.String()),
 		}, t.Subject), name})
 	}
-	return all
+	return append(all, f.laterWithoutWorkers()...)
 }
 
 func (f *Facts) pausedQueues() []found {
@@ -127,9 +145,17 @@ func (f *Facts) throttledQueues() []found {
 			Advice: "Wait, or raise the limit.", Command: f.command("limit", "list"),
 		}
 		p.Evidence = fmt.Sprintf("%s waiting; a limit has held the oldest back for %s.", humanize.Plural(q.GetPending(), "task"), f.age(p.SinceMs))
-		if t := f.oldest(q.GetName(), func(r *fsm.WaitingRoute) fsm.WaitingTask { return r.Throttled }); t.SinceMS != 0 {
-			p.Evidence += " " + sentence(t.Limit)
+		r := f.mostUrgent(q.GetName(), throttledTask)
+		if r == nil {
+			return p
 		}
+		t := r.Throttled
+		p.Severe = f.stalled(t) && !q.GetPaused()
+		p.Evidence += " " + sentence(t.Limit)
+		if l := t.Throttle.Limit; l == nil || l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE {
+			f.describePause(p, r)
+		}
+		f.describeHolder(p, t)
 		return p
 	})
 }
@@ -138,14 +164,17 @@ func (f *Facts) throttledQueues() []found {
 // else do not count.
 func (f *Facts) backedUpQueues() []found {
 	return f.eachQueue(func(q *apiv1.Queue) *apiv1.Problem {
-		t := f.oldest(q.GetName(), func(r *fsm.WaitingRoute) (t fsm.WaitingTask) {
+		waitsForSlot := func(r *fsm.WaitingRoute) (t fsm.WaitingTask) {
 			if r.Workers > 0 && !r.Isolated {
 				t = r.Free
 			}
 			return t
-		})
+		}
+		t := f.oldest(q.GetName(), waitsForSlot)
 		other := func(r fsm.WaitingRoute) bool { return r.Queue == q.GetName() && (r.Workers == 0 || r.Isolated) }
-		if t.SinceMS != 0 && q.GetThrottledWaitMs() == 0 && !slices.ContainsFunc(f.Waiting, other) {
+		partial := func(r fsm.WaitingRoute) bool { return r.Queue == q.GetName() && r.MoreLanes }
+		if q.GetThrottledWaitMs() == 0 && slices.ContainsFunc(f.Waiting, partial) &&
+			!slices.ContainsFunc(f.Waiting, other) {
 			t.SinceMS = min(t.SinceMS, f.NowMS-q.GetOldestWaitMs()) // Waiting covers only some fairness keys
 		}
 		if q.GetPaused() || !f.lasts(t.SinceMS, backedUpAfter) {
@@ -155,10 +184,15 @@ func (f *Facts) backedUpQueues() []found {
 		if q.GetFree() > 0 {
 			advice = "Some slots are free, so find out why the oldest task cannot use them."
 		}
-		return about(&apiv1.Problem{
+		p := about(&apiv1.Problem{
 			Title: "Queue " + q.GetName() + " is backed up", SinceMs: t.SinceMS, Advice: advice, Command: f.explain(t.Subject),
 			Evidence: fmt.Sprintf("%s %d of its %s in use.", f.waiting(q.GetPending(), t), q.GetSlots()-q.GetFree(), humanize.Plural(q.GetSlots(), "slot")),
 		}, t.Subject)
+		if r := f.mostUrgent(q.GetName(), waitsForSlot); r != nil && f.stalled(r.Free) {
+			p.Severe = true
+			f.describeHolder(p, r.Free)
+		}
+		return p
 	})
 }
 

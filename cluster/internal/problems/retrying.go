@@ -2,56 +2,106 @@ package problems
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// minRetryFailures is the number of failed attempts from which a task that retries is a problem.
-const minRetryFailures = 5
+const (
+	// minRetryFailures is the number of failed attempts from which a task that retries is a
+	// problem.
+	minRetryFailures = 5
+	// minOutageTasks is how many tasks must have failed together to suggest a cause outside them.
+	minOutageTasks = 5
+)
 
-// Retries describes the tasks of one name that keep retrying.
-type Retries struct {
-	count uint64
-	job   fsm.JobID
-	worst fsm.RetryView // of job: the one with the most failures
-}
-
-// AddRetry notes a task of a job that waits out its backoff.
-func (f *Facts) AddRetry(job fsm.JobID, r fsm.RetryView) {
-	if r.Attempts < minRetryFailures || r.ErrorType == "fanfold.Held" {
-		return
+// retriesByTask merges the queues of each task that retries.
+func (f *Facts) retriesByTask() (all []fsm.RouteCensus) {
+	positions := map[string]int{}
+	for _, r := range f.Census {
+		i, seen := positions[r.Task]
+		switch {
+		case r.MostFailed.Times == 0:
+		case !seen:
+			positions[r.Task] = len(all)
+			all = append(all, *r)
+		default:
+			sum := all[i].Retrying + r.Retrying
+			if r.MostFailed.Times > all[i].MostFailed.Times {
+				all[i] = *r
+			}
+			all[i].Retrying = sum
+		}
 	}
-	if f.Retrying == nil {
-		f.Retrying = map[string]*Retries{}
-	}
-	if f.Retrying[r.Task] == nil {
-		f.Retrying[r.Task] = new(Retries)
-	}
-	all := f.Retrying[r.Task]
-	if all.count++; r.Attempts > all.worst.Attempts {
-		all.job, all.worst = job, r
-	}
+	return all
 }
 
 // withRetrying corrects what the rates of failures say. A backoff can last hours, in which no
 // attempt fails although nothing was repaired.
-func (f *Facts) withRetrying(byRate []found) []found {
-	all := slices.DeleteFunc(byRate, func(p found) bool { return p.EndedMs != 0 && f.Retrying[p.name] != nil })
-	for _, task := range slices.Sorted(maps.Keys(f.Retrying)) {
-		if slices.ContainsFunc(all, func(p found) bool { return p.name == task }) {
+func (f *Facts) withRetrying(all []found) []found {
+	for _, r := range f.retriesByTask() {
+		persists := r.MostFailed.Times >= minRetryFailures
+		i := slices.IndexFunc(all, func(p found) bool { return p.name == r.Task })
+		var p *apiv1.Problem
+		switch {
+		case i >= 0 && all[i].EndedMs == 0:
+			p = all[i].Problem
+			p.Severe = p.Severe || persists
+		case !persists:
 			continue
+		case i >= 0:
+			p = f.keepsRetrying(&r)
+			all[i].Problem = p
+		default:
+			p = f.keepsRetrying(&r)
+			all = append(all, found{p, r.Task})
 		}
-		r := f.Retrying[task]
-		all = append(all, found{&apiv1.Problem{
-			Severe: true, Title: "Task " + task + " is failing", Task: task,
-			Evidence: fmt.Sprintf("It keeps retrying in %s. In job %s it has failed %d times, and the next attempt is in %s.",
-				humanize.Plural(r.count, "case"), r.job, r.worst.Attempts, humanize.Millis(max(0, r.worst.DueMS-f.NowMS))),
-			Advice: "Fix the cause, or cancel the jobs.", Command: f.command("job", "list", "--task", task, "--state", "RETRY"),
-		}, task})
+		if r.CommonError != "" {
+			p.Evidence += " The most common error: " + r.CommonError
+		}
+		p.Command = f.command("job", "list", "--task", r.Task, "--state", "RETRY")
+		if persists && f.HasBulk { // earlier backoffs are too short to be worth ending
+			p.Advice += " Once the task works, you can end the backoff."
+			p.Command = f.command("bulk", "retry-now", "--task", r.Task, "--state", "RETRY")
+		}
 	}
 	return all
+}
+
+func (f *Facts) keepsRetrying(r *fsm.RouteCensus) *apiv1.Problem {
+	t := r.MostFailed
+	next := "is running"
+	if t.DueMS != 0 {
+		next = "is in " + humanize.Millis(max(0, t.DueMS-f.NowMS))
+	}
+	p := about(&apiv1.Problem{
+		Severe: true, Title: "Task " + r.Task + " is failing", Task: r.Task, SinceMs: t.FirstMS,
+		Evidence: fmt.Sprintf("It keeps retrying in %s. In job %s it has failed %d times, and the next attempt %s.",
+			humanize.Plural(max(r.Retrying, 1), "case"), t.Job, t.Times, next),
+		Advice: "Fix the cause, or cancel the jobs.",
+	}, t.Subject)
+	if f.outageHasEnded(r) {
+		p.Severe = false
+		p.Title = "Task " + r.Task + " still backs off after an outage"
+		p.Advice = "Its latest attempts have succeeded."
+	}
+	return p
+}
+
+// outageHasEnded reports whether the task with the most failures had them in an outage, after which
+// others have succeeded. If it fails once more, it has a cause of its own.
+func (f *Facts) outageHasEnded(r *fsm.RouteCensus) bool {
+	var during, after attempts
+	for _, in := range f.intervals(history.Key{Task: r.Task}) {
+		if in.StartMS >= r.MostFailed.LastMS {
+			after = after.plus(attemptsIn(in))
+		} else if in.StartMS > r.MostFailed.FirstMS && in.EndMS <= r.MostFailed.LastMS {
+			during = during.plus(attemptsIn(in))
+		}
+	}
+	others := during.failed >= minOutageTasks*uint64(r.MostFailed.Times-2) // but for the first and the last
+	return others && during.succeeded == 0 && during.refutedBy(after.succeeded)
 }

@@ -91,12 +91,8 @@ func (f *Facts) slowAttempts() (all []found) {
 // usualMS returns the highest p99 of a task's run time around its latest success. That may be long
 // ago, if the slow attempt is the only one left.
 func (f *Facts) usualMS(task string) (p99 int64, known bool) {
-	i := slices.IndexFunc(f.Timelines, func(t history.Timeline) bool { return t.Task == task })
-	if i < 0 {
-		return 0, false
-	}
 	var latest int64
-	for _, in := range slices.Backward(f.Timelines[i].Intervals) {
+	for _, in := range slices.Backward(f.intervals(history.Key{Task: task})) {
 		if in.Succeeded > 0 && latest-in.EndMS < usualOver.Milliseconds() {
 			latest, p99 = max(latest, in.EndMS), max(p99, int64(in.RunP99))
 		}

@@ -74,7 +74,7 @@ func doctorTable(rows *output.Rows, all []Finding) {
 	var problems []Finding
 	rows.Add("", "CHECK", "RESULT", "NEXT")
 	for _, f := range all {
-		if slices.Contains([]string{"queues", "tasks", "workers", "isolation"}, f.About) {
+		if slices.Contains([]string{"queues", "tasks", "workers", "isolation", "webhooks"}, f.About) {
 			problems = append(problems, f)
 		} else {
 			rows.Add(f.Result, f.About, f.Says, output.Dash(f.Next))

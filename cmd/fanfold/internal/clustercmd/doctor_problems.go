@@ -18,7 +18,7 @@ var problemSubjects = map[string]string{
 	"FAILING": "tasks", "HELD": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
 	"NOT_COMPENSATED": "tasks", "SCHEDULE_BLOCKED": "tasks", "KEY_HELD": "tasks",
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "WORKER_FAILING": "workers", "NOT_STOPPING": "workers", "INTERRUPTED": "workers",
-	"GRAPH_CONFLICT": "workers",
+	"GRAPH_CONFLICT": "workers", "DEAD_JOBS": "tasks", "SCHEDULE_REJECTED": "tasks", "WEBHOOK_FAILING": "webhooks",
 }
 
 // maxNamespaceFailures ends the checks of a cluster that cannot answer, where each costs a timeout.
@@ -72,6 +72,9 @@ func problemFinding(namespace string, p *apiv1.Problem) Finding {
 	f := Finding{About: cmp.Or(problemSubjects[p.GetCode()], "queues"), Result: Warn, Says: p.GetTitle(), Next: nextStep(p)}
 	if namespace != "default" {
 		f.Says += " in namespace " + namespace
+	}
+	if p.GetSevere() {
+		f.Says += " (severe)"
 	}
 	f.Says = strings.TrimSpace(f.Says + ". " + p.GetEvidence())
 	if p.GetEndedMs() != 0 {

@@ -1,0 +1,38 @@
+package problems
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/dag/wording"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// manyDead is the number of a workflow's dead jobs that is severe even if they died far apart.
+const manyDead = 1000
+
+// deadJobs reports each workflow that has dead jobs, for as long as it has them.
+func (f *Facts) deadJobs() (all []found) {
+	for _, w := range f.Dead {
+		name := w.Newest.Workflow
+		count := humanize.Plural(w.Jobs, "dead job")
+		if f.MoreDead {
+			count = "at least " + count
+		}
+		p := &apiv1.Problem{
+			Severe: w.WorstHour >= manyFailures || w.Jobs >= manyDead,
+			Title:  "Workflow " + name + " has " + count, Job: w.Newest.ID.String(), SinceMs: w.FirstMS,
+			Evidence: fmt.Sprintf("The latest error, %s ago: %s",
+				f.age(w.Newest.FinishedMS), wording.Message(w.Newest.ErrorType, w.Newest.Message)),
+			Advice:  "Retry or discard them by error, before their retention ends.",
+			Command: f.command("dead", "groups", "--workflow", name),
+		}
+		// One retry for all would also repeat the jobs that failed for another reason.
+		if w.OneError && !f.MoreDead {
+			p.Advice = "Fix the cause and retry them before their retention ends, or discard them."
+			p.Command = f.command("dead", "retry", "--workflow", name)
+		}
+		all = append(all, found{p, name})
+	}
+	return all
+}

@@ -1,0 +1,77 @@
+package problems
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"time"
+)
+
+const (
+	// restFactor is how many times its own duration a result is reused, which limits its
+	// computation to 1% of a core. maxRest limits how stale that can make it.
+	restFactor = 100
+	maxRest    = 5 * time.Minute
+)
+
+// Paced computes a value on demand, but rests between computations in proportion to their cost. A
+// small cluster thus gets fresh results, and a large one cheap ones. It is safe for concurrent use.
+type Paced[T any] struct {
+	Compute func() (T, error)
+
+	mu      sync.Mutex
+	running chan struct{} // closed when the computation under way ends; nil if there is none
+	value   T
+	err     error
+	expires time.Time
+}
+
+// Get returns the value, which callers must not change. If ctx ends first, the computation
+// continues for later callers, and Get returns the previous value unless that expired over maxRest
+// ago.
+func (p *Paced[T]) Get(ctx context.Context) (value T, err error) {
+	p.mu.Lock()
+	if p.running == nil && !time.Now().Before(p.expires) {
+		p.running = make(chan struct{})
+		go p.refresh()
+	}
+	running := p.running
+	p.mu.Unlock()
+	if running != nil {
+		select {
+		case <-running:
+		case <-ctx.Done():
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ctx.Err() != nil && time.Since(p.expires) > maxRest {
+		return value, ctx.Err()
+	}
+	return p.value, p.err
+}
+
+func (p *Paced[T]) refresh() {
+	start := time.Now()
+	value, err := p.compute()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.value, p.err = value, err
+	p.expires = time.Now()
+	if err == nil { // a snapshot may have replaced the state, which can be read again at once
+		p.expires = p.expires.Add(min(restFactor*time.Since(start), maxRest))
+	}
+	close(p.running)
+	p.running = nil
+}
+
+// compute recovers as a request's goroutine would: a bug in a diagnosis must not end every node.
+func (p *Paced[T]) compute() (value T, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("internal error: %v\n%s", r, debug.Stack())
+		}
+	}()
+	return p.Compute()
+}

@@ -1,0 +1,85 @@
+package problems
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// A queue that is backed up or throttled usually still moves. It is severe only if it has stalled.
+
+const (
+	// hungAfter is the age from which an attempt that holds up other tasks can count as hung.
+	hungAfter = 15 * time.Minute
+	// longPause is the length from which a reported rate limit is probably a mistake.
+	longPause = 2 * time.Hour
+)
+
+// stalled reports whether a task waits for something that is not about to end.
+func (f *Facts) stalled(t fsm.WaitingTask) bool {
+	if !f.lasts(t.SinceMS, stalledAfter) {
+		return false
+	}
+	if t.Throttle.Held && t.Throttle.Limit == nil {
+		return t.Throttle.UntilMS-f.NowMS > longPause.Milliseconds()
+	}
+	if !f.lasts(t.Holder.SinceMS, hungAfter) {
+		return false
+	}
+	if usual, known := f.usualMS(t.Holder.Task); known {
+		return f.NowMS-t.Holder.SinceMS > slowFactor*usual
+	}
+	return !t.Holder.Supervised
+}
+
+// mostUrgent returns the route of a queue for which pick returns a stalled task, or else the oldest
+// task. It returns nil if there is no task.
+func (f *Facts) mostUrgent(queue string, pick func(*fsm.WaitingRoute) fsm.WaitingTask) (oldest *fsm.WaitingRoute) {
+	for i := range f.Waiting {
+		r := &f.Waiting[i]
+		switch {
+		case r.Queue != queue || pick(r).SinceMS == 0:
+		case f.stalled(pick(r)):
+			return r
+		case oldest == nil || pick(r).SinceMS < pick(oldest).SinceMS:
+			oldest = r
+		}
+	}
+	return oldest
+}
+
+// describeHolder names the attempt that a task waits for, if that has run for long.
+func (f *Facts) describeHolder(p *apiv1.Problem, t fsm.WaitingTask) {
+	h := t.Holder
+	if !f.lasts(h.SinceMS, LongAttempt) {
+		return
+	}
+	p.Worker = h.Worker
+	p.Evidence += fmt.Sprintf(" The newest attempt in the way, of task %s, has run for %s on worker %s. It is %s.",
+		h.Task, f.age(h.SinceMS), h.Worker, describe(h.Subject))
+	p.Advice = "If its handler hangs, restart that worker and give the task a timeout. Otherwise: " + p.Advice
+	if h.Step != "" {
+		p.Command = f.explain(h.Subject)
+	}
+	about(p, h.Subject)
+}
+
+// describePause advises on a route that is paused, rather than at a limit.
+func (f *Facts) describePause(p *apiv1.Problem, r *fsm.WaitingRoute) {
+	t := r.Throttled
+	p.Task = r.Task
+	p.Evidence += " The pause ends in " + humanize.Millis(max(0, t.Throttle.UntilMS-f.NowMS)) + "."
+	p.Advice = "Wait, or lift the pause."
+	words := []string{"limit", "delete", "task", "--kind", "pause"}
+	if t.Throttle.Limit == nil { // a handler has reported it, and an operator's pause should stay
+		words = append(words, "--per-partition")
+	}
+	p.Command = f.commandOn(r.Task, words...)
+	if !f.HasBulk {
+		p.Advice = "Wait. Lifting the pause needs a finished cluster upgrade."
+		p.Command = f.explain(t.Subject)
+	}
+}
