@@ -68,12 +68,13 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // Nodes never redirect.
 	transport := &http.Transport{
 		Protocols: protocols, MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second, DisableCompression: true,
+		DialContext: dial,
 	}
 	if folder != nil {
 		transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 			defer cancel()
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			conn, err := dial(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}
@@ -85,6 +86,24 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 		addresses: addresses, retryFor: retryTimeout, secure: folder != nil,
 		http: &wire.Heeding{By: &http.Client{CheckRedirect: noRedirect, Transport: bearer}},
 	}
+}
+
+type (
+	dialerKey struct{}
+	dialer    = func(ctx context.Context, network, address string) (net.Conn, error)
+)
+
+// WithDialer makes the calls under a context connect with d. Tests in virtual time need it, because
+// their network is in memory.
+func WithDialer(ctx context.Context, d dialer) context.Context {
+	return context.WithValue(ctx, dialerKey{}, d)
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if d, ok := ctx.Value(dialerKey{}).(dialer); ok {
+		return d(ctx, network, address)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
 // First returns the URL of the first node.
