@@ -219,10 +219,6 @@ const (
 	EventTest = webhooks.EventTest
 	// Deprecated: Use [view.ActivityCompensating].
 	ActivityCompensating = view.ActivityCompensating
-	// Deprecated: Use [view.ActivityStarted].
-	ActivityStarted = view.ActivityStarted
-	// Deprecated: Use [view.ActivityThrottled].
-	ActivityThrottled = view.ActivityThrottled
 	// Deprecated: Use [view.ActivityWaiting].
 	ActivityWaiting = view.ActivityWaiting
 	// Deprecated: Use [kernel.CodeInternal].
