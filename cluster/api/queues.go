@@ -289,8 +289,14 @@ func (s *server) ListLimits(
 				return nil, err
 			}
 			pauses, err := v.PausesAt(namespace, now)
-			return &apiv1.ListLimitsResponse{
-				Limits: convert.LimitStatuses(limits), Pauses: convert.LimitStatuses(pauses), Index: v.Index(),
-			}, err
+			var all []*apiv1.LimitStatus
+			for _, l := range append(limits, pauses...) {
+				all = append(all, &apiv1.LimitStatus{
+					Limit: convert.Limit(l.Limit), Held: l.Held, Partitions: l.Partitions,
+					Full: l.Full, FreeMs: l.FreeMS,
+				})
+			}
+			n := len(limits)
+			return &apiv1.ListLimitsResponse{Limits: all[:n:n], Pauses: all[n:], Index: v.Index()}, err
 		})
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/view"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -94,16 +93,6 @@ func Limit(l *fsmpb.Limit) *apiv1.Limit {
 		PerPartition: l.GetPerPartition(),
 		Kind:         strings.TrimPrefix(l.GetKind().String(), kindPrefix), N: l.GetN(), PeriodMs: l.GetPeriodMs(), Burst: l.GetBurst(),
 	}
-}
-
-// LimitStatuses converts limits with their usage.
-func LimitStatuses(all []view.LimitView) (out []*apiv1.LimitStatus) {
-	for _, l := range all {
-		out = append(out, &apiv1.LimitStatus{
-			Limit: Limit(l.Limit), Held: l.Held, Partitions: l.Partitions, Full: l.Full, FreeMs: l.FreeMS,
-		})
-	}
-	return out
 }
 
 // Namespace converts the usage and quota of a namespace.
