@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -27,7 +29,11 @@ func (s *server) ListProblems(
 			if err != nil {
 				return nil, err
 			}
-			all, err := s.sharedFacts(ctx, v, ns)
+			census, err := s.latestCensus(ctx)
+			if err != nil {
+				return nil, err
+			}
+			all, err := s.sharedFacts(v, census, ns)
 			if err != nil {
 				return nil, err
 			}
@@ -49,9 +55,14 @@ func (s *server) surveyProblems() (*problems.Survey, error) {
 	if status.GetLeaderId() == "" { // in the state of a node that is cut off, all work seems to have stalled
 		return survey, nil
 	}
+	census, err := s.census.Get(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	survey.Census = census
 	v := s.host.Machine().View()
 	defer v.Close()
-	all, err := s.sharedFacts(context.Background(), v, "default")
+	all, err := s.sharedFacts(v, census, "default")
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +70,6 @@ func (s *server) surveyProblems() (*problems.Survey, error) {
 		if survey.Problems[ns], err = s.findProblems(v, *f); err != nil {
 			return nil, err
 		}
-		survey.Census = append(survey.Census, f.Census...)
 	}
 	return survey, nil
 }
@@ -77,15 +87,16 @@ func (s *server) findProblems(v *fsm.View, f problems.Facts) ([]*apiv1.Problem, 
 
 // sharedFacts reads what the state lists only for the whole cluster, and divides it by namespace.
 // The result has the given namespace even if that is empty.
-func (s *server) sharedFacts(ctx context.Context, v *fsm.View, namespace string) (map[string]*problems.Facts, error) {
+func (s *server) sharedFacts(
+	v *fsm.View, census []*fsm.RouteCensus, namespace string,
+) (map[string]*problems.Facts, error) {
 	m := s.host.Machine()
 	common := problems.Facts{NowMS: s.wallMS(), ClusterFull: m.Full() >= 1, HasBulk: m.Version() >= fsm.VersionBulk}
-	census, censusErr := s.census.Get(ctx)
 	namespaces, namespacesErr := v.Namespaces()
 	queues, queuesErr := v.Queues()
 	workers, workersErr := v.Sessions()
 	held, heldErr := v.HeldFunctions()
-	if err := cmp.Or(censusErr, namespacesErr, queuesErr, workersErr, heldErr); err != nil {
+	if err := cmp.Or(namespacesErr, queuesErr, workersErr, heldErr); err != nil {
 		return nil, err
 	}
 	common.Held = held
@@ -117,6 +128,20 @@ func (s *server) sharedFacts(ctx context.Context, v *fsm.View, namespace string)
 	}
 	s.addWaits(converted...)
 	return all, nil
+}
+
+// censusWait is well below the 5 seconds for which doctor waits.
+const censusWait = 2 * time.Second
+
+// latestCensus settles for the previous census if a new one takes long.
+func (s *server) latestCensus(ctx context.Context) ([]*fsm.RouteCensus, error) {
+	soon, cancel := context.WithTimeout(ctx, censusWait)
+	defer cancel()
+	census, err := s.census.Get(soon)
+	if errors.Is(err, context.DeadlineExceeded) { // there is no previous one
+		return s.census.Get(ctx)
+	}
+	return census, err
 }
 
 func (s *server) takeCensus() ([]*fsm.RouteCensus, error) {

@@ -353,3 +353,8 @@ tests:
               summary: 'f has a severe problem: FAILING, task mail. Run fanfold doctor.'
               runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldproblem
       - {alertname: FanfoldProblem, eval_time: 22m, exp_alerts: []}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="FanfoldProblem"}', value: 1}

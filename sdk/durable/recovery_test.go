@@ -193,7 +193,9 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 		schedule, err := w.Client().GetSchedule(w.ctx, "digest")
 		w.must(err)
 		want := []string{
-			"FAILING: fanfold job list --task crm --state RETRY", "FAILING: fanfold job list --task digest --state RETRY",
+			"DEAD_JOBS: fanfold dead retry --workflow saga",
+			"FAILING: fanfold bulk retry-now --task crm --state RETRY",
+			"FAILING: fanfold bulk retry-now --task digest --state RETRY",
 			"KEY_HELD: fanfold explain " + holder.ID(), "NOT_COMPENSATED: fanfold dead retry --workflow saga.undo",
 			"SCHEDULE_BLOCKED: fanfold explain " + schedule.Holding.Job,
 		}
@@ -210,7 +212,7 @@ func TestProblems_LastAsLongAsTheirCauses(t *testing.T) {
 		}
 		ask(w, apiv1connect.FanfoldClient.StartRedrive, &apiv1.StartRedriveRequest{Filter: &apiv1.DeadFilter{Workflow: "saga.undo"}})
 		time.Sleep(11 * time.Minute)
-		if got := w.problems(); got != nil {
+		if got := w.problems(); !cmp.Equal(got, want[:1]) { // the compensated job is still dead
 			t.Errorf("after the repair: %q", got)
 		}
 	})

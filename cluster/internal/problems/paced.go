@@ -13,6 +13,8 @@ const (
 	// computation to 1% of a core. maxRest limits how stale that can make it.
 	restFactor = 100
 	maxRest    = 5 * time.Minute
+	// cheap is the duration up to which a result is not reused at all.
+	cheap = 50 * time.Millisecond
 )
 
 // Paced computes a value on demand, but rests between computations in proportion to their cost. A
@@ -59,8 +61,9 @@ func (p *Paced[T]) refresh() {
 	defer p.mu.Unlock()
 	p.value, p.err = value, err
 	p.expires = time.Now()
-	if err == nil { // a snapshot may have replaced the state, which can be read again at once
-		p.expires = p.expires.Add(min(restFactor*time.Since(start), maxRest))
+	// An error is not reused either: a snapshot may just have replaced the state.
+	if took := time.Since(start); took > cheap && err == nil {
+		p.expires = p.expires.Add(min(restFactor*took, maxRest))
 	}
 	close(p.running)
 	p.running = nil
