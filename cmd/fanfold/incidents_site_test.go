@@ -137,6 +137,9 @@ func (s *site) task(name string) *sdk.Task[behavior, int] {
 			"fail":   errors.New("connection refused"),
 			"die":    sdk.Permanent(errors.New("status 401")),
 			"gone":   sdk.Permanent(errors.New("status 410")),
+			"long":   sdk.Permanent(errors.New(strings.Repeat("x", 300))),
+			"later":  sdk.RetryAfter(errors.New("status 503"), 6*time.Hour),
+			"busy":   sdk.RateLimited(errors.New("status 429"), 41*time.Second),
 			"snooze": sdk.Snooze(24 * time.Hour),
 			"limit":  sdk.RateLimited(errors.New("status 429"), 1767225600*time.Second),
 		}[b.Fault]

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,6 +60,26 @@ func TestIncidents_AreSevereUntilTheyAreResolved(t *testing.T) {
 			s.contains(s.run(s.alerts("NO_WORKER_FOR_TASK", "300 tasks").Command), "NO_WORKER")
 			s.worker("old", s.task("mail"))
 			s.allEnd()
+		},
+		"all tasks back off for hours": func(s *site) {
+			s.worker("w", s.task("mail"))
+			s.submit("mail", 50, behavior{Fault: "later"})
+			time.Sleep(7 * time.Minute)
+			s.resolve(s.alerts("FAILING", "50 cases"))
+		},
+		"the runs of a renamed task expire": func(s *site) {
+			s.worker("new", s.task("mail.v2"))
+			s.run("fanfold schedule set s --every 70s --queue-wait 30s --task mail -i {}")
+			time.Sleep(6 * time.Minute)
+			s.run(s.alerts("NO_WORKER_FOR_TASK").Command)
+			s.worker("old", s.task("mail"))
+			s.allEnd()
+		},
+		"a rate limit never ends": func(s *site) {
+			s.worker("w", s.task("mail"))
+			s.submit("mail", 20, behavior{Fault: "busy"})
+			time.Sleep(16 * time.Minute)
+			s.resolve(s.alerts("THROTTLED", "reported a rate limit"))
 		},
 		"no worker starts": func(s *site) {
 			s.submit("mail", 1, behavior{})
@@ -196,6 +217,17 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 			s.healthyFor(every)
 		}
 	}
+	endedOutage := func(s *site, jobs int) {
+		threeWorkers(s)
+		s.submit("mail", jobs, behavior{Fault: "fail"})
+		time.Sleep(10 * time.Minute)
+		s.broken.Store(false)
+		s.submit("mail", 5, behavior{})
+		trickle(s, 3, 20*time.Second)
+		s.contains(s.listed("FAILING").Title, "after an outage")
+		s.healthyFor(12 * time.Minute)
+		s.allEnd()
+	}
 	playAll(t, map[string]func(*site){
 		"low traffic": func(s *site) {
 			threeWorkers(s)
@@ -212,6 +244,31 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 			s.healthyFor(6 * time.Minute)
 			trickle(s, 10, 5*time.Second)
 			s.contains(s.listed("DEAD_JOBS").Command, "dead groups") // not one retry for both errors
+		},
+		"one worker's turn always has the bad input": func(s *site) {
+			threeWorkers(s)
+			for range 7 {
+				s.submit("mail", 1, behavior{Fault: "long"})
+				s.healthyFor(time.Second)
+				trickle(s, 2, time.Second)
+			}
+			s.contains(s.listed("DEAD_JOBS").Command, "dead groups") // the messages may differ beyond the cut
+		},
+		"parents handle the failures of their children": func(s *site) {
+			mail := s.task("mail")
+			parent := durable.Define("order", func(ctx context.Context, b behavior) (bool, error) {
+				_, err := durable.Call(ctx, mail, b)
+				return err == nil, nil
+			})
+			s.worker("w", mail, parent)
+			for range 10 { // under a tenth of the attempts fail
+				s.submit("mail", 100, behavior{})
+				_, err := sdk.SubmitBatch(s.Context(), s.client, parent, slices.Repeat([]behavior{{Fault: "die"}}, 10))
+				s.must(err)
+				s.healthyFor(5 * time.Second)
+			}
+			p := s.listed("DEAD_JOBS")
+			s.contains(p.Title+p.Command, "100 dead jobs", "dead groups")
 		},
 		"deploys": func(s *site) {
 			units := []sdk.Registrable{s.task("export"), s.startFunction(100, 40*time.Second)}
@@ -241,17 +298,8 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 			s.healthyFor(25 * time.Minute)
 			s.listed("BACKED_UP")
 		},
-		"an outage has ended": func(s *site) {
-			threeWorkers(s)
-			s.submit("mail", 50, behavior{Fault: "fail"})
-			time.Sleep(10 * time.Minute)
-			s.broken.Store(false)
-			s.submit("mail", 5, behavior{})
-			trickle(s, 3, 20*time.Second)
-			s.contains(s.listed("FAILING").Title, "after an outage")
-			s.healthyFor(12 * time.Minute)
-			s.allEnd()
-		},
+		"an outage has ended":                func(s *site) { endedOutage(s, 50) },
+		"an outage has ended at low traffic": func(s *site) { endedOutage(s, 3) },
 		"an operator pauses a task": func(s *site) {
 			threeWorkers(s)
 			s.run("fanfold limit set task mail --pause 24h")

@@ -20,15 +20,16 @@ func (f *Facts) deadJobs() (all []found) {
 			count = "at least " + count
 		}
 		p := &apiv1.Problem{
-			Severe: w.WorstHour >= manyFailures || w.Jobs >= manyDead,
+			Severe: w.WorstHour >= manyFailures || w.TopLevel >= manyDead,
 			Title:  "Workflow " + name + " has " + count, Job: w.Newest.ID.String(), SinceMs: w.FirstMS,
 			Evidence: fmt.Sprintf("The latest error, %s ago: %s",
 				f.age(w.Newest.FinishedMS), wording.Message(w.Newest.ErrorType, w.Newest.Message)),
 			Advice:  "Retry or discard them by error, before their retention ends.",
 			Command: f.command("dead", "groups", "--workflow", name),
 		}
-		// One retry for all would also repeat the jobs that failed for another reason.
-		if w.OneError && !f.MoreDead {
+		if w.Children > 0 {
+			p.Advice = "Retry a child job through its top-level job. If its parent has handled the failure, leave it."
+		} else if w.OneError && !f.MoreDead { // or one retry would also repeat jobs that failed for another reason
 			p.Advice = "Fix the cause and retry them before their retention ends, or discard them."
 			p.Command = f.command("dead", "retry", "--workflow", name)
 		}

@@ -9,10 +9,14 @@ import (
 )
 
 const (
-	// restFactor is how many times its own duration a result is reused, which limits its
-	// computation to 1% of a core. maxRest limits how stale that can make it.
-	restFactor = 100
-	maxRest    = 5 * time.Minute
+	// A result is reused for restFactor times its own duration, which costs 1% of a core. maxRest
+	// keeps a repaired problem from outlasting the delay of the alert. It gives way only where the
+	// computation would otherwise take over a tenth of a core.
+	restFactor    = 100
+	maxRest       = 30 * time.Second
+	minRestFactor = 9
+	// maxExpired is how long an expired result can stand in for one that is being computed.
+	maxExpired = 5 * time.Minute
 	// cheap is the duration up to which a result is not reused at all.
 	cheap = 50 * time.Millisecond
 )
@@ -30,8 +34,8 @@ type Paced[T any] struct {
 }
 
 // Get returns the value, which callers must not change. If ctx ends first, the computation
-// continues for later callers, and Get returns the previous value unless that expired over maxRest
-// ago.
+// continues for later callers, and Get returns the previous value unless that expired over
+// maxExpired ago.
 func (p *Paced[T]) Get(ctx context.Context) (value T, err error) {
 	p.mu.Lock()
 	if p.running == nil && !time.Now().Before(p.expires) {
@@ -48,7 +52,7 @@ func (p *Paced[T]) Get(ctx context.Context) (value T, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if ctx.Err() != nil && time.Since(p.expires) > maxRest {
+	if ctx.Err() != nil && time.Since(p.expires) > maxExpired {
 		return value, ctx.Err()
 	}
 	return p.value, p.err
@@ -63,7 +67,7 @@ func (p *Paced[T]) refresh() {
 	p.expires = time.Now()
 	// An error is not reused either: a snapshot may just have replaced the state.
 	if took := time.Since(start); took > cheap && err == nil {
-		p.expires = p.expires.Add(min(restFactor*took, maxRest))
+		p.expires = p.expires.Add(max(min(restFactor*took, maxRest), minRestFactor*took))
 	}
 	close(p.running)
 	p.running = nil

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestPaced_SpendsOnePercentAndKeepsNoCallerWaiting(t *testing.T) {
+func TestPaced_RestsBrieflyAndKeepsNoCallerWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := 0
 		p := Paced[int]{Compute: func() (int, error) {
@@ -22,7 +22,7 @@ func TestPaced_SpendsOnePercentAndKeepsNoCallerWaiting(t *testing.T) {
 		}{
 			{after: 0, want: 0},
 			{after: 2 * time.Second, want: 1},
-			{after: 95 * time.Second, want: 1},
+			{after: 25 * time.Second, want: 1},
 			{after: 5 * time.Second, want: 1}, // which starts the second run
 			{after: 2 * time.Second, want: 2},
 			{after: time.Hour, want: 0},

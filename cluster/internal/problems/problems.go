@@ -33,7 +33,7 @@ type Facts struct {
 	Lost       []fsm.LostWorker    // newest first
 	Failing    []fsm.FailingWorker // those with minWorkerFailures
 	Held       []fsm.HeldFunction  // of all namespaces
-	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing
+	Succeeded  map[string]int64    // by task: when it last succeeded; needed only with Failing or Census
 	Census     []*fsm.RouteCensus
 	Workers    []fsm.SessionView
 	Conflicts  []fsm.GraphConflict

@@ -82,13 +82,19 @@ func (f *Facts) queuesWithoutWorkers() []found {
 			return nil
 		}
 		// Throttled tasks give an autoscaler no reason to start a worker.
-		stalled := f.lasts(f.oldest(q.GetName(), freeTask).SinceMS, stalledAfter) && !f.ranLately(q.GetName())
+		stalled := f.unserved(f.oldest(q.GetName(), freeTask), history.Key{Queue: q.GetName()}) &&
+			!f.ranLately(q.GetName())
 		return about(&apiv1.Problem{
 			Severe: stalled && !q.GetPaused(), Title: "Queue " + q.GetName() + " has no workers",
 			Evidence: f.waiting(q.GetPending(), t) + partOf(t), SinceMs: t.SinceMS,
 			Advice: "Start a worker for the queue, or add it to a worker's queues.", Command: f.command("explain", t.Top.String()),
 		}, t.Subject)
 	})
+}
+
+// unserved reports whether a task, or others before it, have lacked a worker for stalledAfter.
+func (f *Facts) unserved(t fsm.WaitingTask, k history.Key) bool {
+	return f.lasts(t.SinceMS, stalledAfter) || t.SinceMS != 0 && f.neverStarts(k)
 }
 
 // ranLately reports whether a queue had a worker within stalledAfter, however old its backlog is.
@@ -114,7 +120,7 @@ func (f *Facts) tasksWithoutWorkers() (all []found) {
 		}
 		paused := func(q *apiv1.Queue) bool { return q.GetName() == r.Queue && q.GetPaused() }
 		all = append(all, found{about(&apiv1.Problem{
-			Severe: f.lasts(r.Free.SinceMS, stalledAfter) && !slices.ContainsFunc(f.Queues, paused),
+			Severe: f.unserved(r.Free, history.Key{Task: r.Task}) && !slices.ContainsFunc(f.Queues, paused),
 			Title:  "No worker runs task " + name, Queue: r.Queue, Task: r.Task, SinceMs: t.SinceMS,
 			Evidence: fmt.Sprintf("%s waiting in queue %s, the oldest for %s.%s", count, r.Queue, f.age(t.SinceMS), partOf(t)),
 			Advice:   advice, Command: f.command("explain", t.Top.String()),
@@ -150,7 +156,7 @@ func (f *Facts) throttledQueues() []found {
 			return p
 		}
 		t := r.Throttled
-		p.Severe = f.stalled(t) && !q.GetPaused()
+		p.Severe = f.stalled(r.Task, t) && !q.GetPaused()
 		p.Evidence += " " + sentence(t.Limit)
 		if l := t.Throttle.Limit; l == nil || l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE {
 			f.describePause(p, r)
@@ -188,7 +194,7 @@ func (f *Facts) backedUpQueues() []found {
 			Title: "Queue " + q.GetName() + " is backed up", SinceMs: t.SinceMS, Advice: advice, Command: f.explain(t.Subject),
 			Evidence: fmt.Sprintf("%s %d of its %s in use.", f.waiting(q.GetPending(), t), q.GetSlots()-q.GetFree(), humanize.Plural(q.GetSlots(), "slot")),
 		}, t.Subject)
-		if r := f.mostUrgent(q.GetName(), waitsForSlot); r != nil && f.stalled(r.Free) {
+		if r := f.mostUrgent(q.GetName(), waitsForSlot); r != nil && f.stalled(r.Task, r.Free) {
 			p.Severe = true
 			f.describeHolder(p, r.Free)
 		}

@@ -18,7 +18,7 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 	if f.Failing, err = v.FailingWorkers(f.Namespace, minWorkerFailures); err != nil {
 		return err
 	}
-	if len(f.Failing) > 0 {
+	if len(f.Failing)+len(f.Census) > 0 {
 		f.Succeeded = v.M.LastSuccesses(f.Namespace)
 	}
 	if f.Conflicts, err = v.GraphConflicts(f.Namespace); err != nil {

@@ -14,8 +14,8 @@ const (
 	// minRetryFailures is the number of failed attempts from which a task that retries is a
 	// problem.
 	minRetryFailures = 5
-	// minOutageTasks is how many tasks must have failed together to suggest a cause outside them.
-	minOutageTasks = 5
+	// minStuckTasks is how many retries are a problem after fewer failures, if nothing succeeds.
+	minStuckTasks = 5
 )
 
 // retriesByTask merges the queues of each task that retries.
@@ -43,7 +43,7 @@ func (f *Facts) retriesByTask() (all []fsm.RouteCensus) {
 // attempt fails although nothing was repaired.
 func (f *Facts) withRetrying(all []found) []found {
 	for _, r := range f.retriesByTask() {
-		persists := r.MostFailed.Times >= minRetryFailures
+		persists := r.MostFailed.Times >= minRetryFailures || f.allBackOff(&r)
 		i := slices.IndexFunc(all, func(p found) bool { return p.name == r.Task })
 		var p *apiv1.Problem
 		switch {
@@ -79,8 +79,8 @@ func (f *Facts) keepsRetrying(r *fsm.RouteCensus) *apiv1.Problem {
 	}
 	p := about(&apiv1.Problem{
 		Severe: true, Title: "Task " + r.Task + " is failing", Task: r.Task, SinceMs: t.FirstMS,
-		Evidence: fmt.Sprintf("It keeps retrying in %s. In job %s it has failed %d times, and the next attempt %s.",
-			humanize.Plural(max(r.Retrying, 1), "case"), t.Job, t.Times, next),
+		Evidence: fmt.Sprintf("It keeps retrying in %s. In job %s it has failed %s, and the next attempt %s.",
+			humanize.Plural(max(r.Retrying, 1), "case"), t.Job, humanize.Plural(uint64(t.Times), "time"), next),
 		Advice: "Fix the cause, or cancel the jobs.",
 	}, t.Subject)
 	if f.outageHasEnded(r) {
@@ -94,14 +94,36 @@ func (f *Facts) keepsRetrying(r *fsm.RouteCensus) *apiv1.Problem {
 // outageHasEnded reports whether the task with the most failures had them in an outage, after which
 // others have succeeded. If it fails once more, it has a cause of its own.
 func (f *Facts) outageHasEnded(r *fsm.RouteCensus) bool {
-	var during, after attempts
+	t := r.MostFailed
+	var failed, succeededDuring, succeededAfter uint64
 	for _, in := range f.intervals(history.Key{Task: r.Task}) {
-		if in.StartMS >= r.MostFailed.LastMS {
-			after = after.plus(attemptsIn(in))
-		} else if in.StartMS > r.MostFailed.FirstMS && in.EndMS <= r.MostFailed.LastMS {
-			during = during.plus(attemptsIn(in))
+		switch {
+		case in.StartMS > t.LastMS:
+			succeededAfter += in.Succeeded
+		case in.StartMS > t.FirstMS && in.EndMS <= t.LastMS:
+			succeededDuring += in.Succeeded
+			failed += in.Failed
+		case in.EndMS > t.FirstMS: // its successes may lie outside the outage
+			failed += in.Failed
 		}
 	}
-	others := during.failed >= minOutageTasks*uint64(r.MostFailed.Times-2) // but for the first and the last
-	return others && during.succeeded == 0 && during.refutedBy(after.succeeded)
+	othersFailed := failed > uint64(t.Times)
+	return othersFailed && succeededDuring == 0 && succeededAfter >= expectedFailures && !f.allBackOff(r)
+}
+
+// allBackOff reports whether several tasks have long been retrying, and no success has followed the
+// latest failure. With a long backoff, none of them would reach minRetryFailures for hours.
+func (f *Facts) allBackOff(r *fsm.RouteCensus) bool {
+	failedMS := r.MostFailed.LastMS
+	succeededMS := f.Succeeded[r.Task] // exact, but lost in a restart
+	for _, in := range f.intervals(history.Key{Task: r.Task}) {
+		if in.Failed > 0 {
+			failedMS = max(failedMS, in.StartMS)
+		}
+		if in.Succeeded > 0 {
+			succeededMS = max(succeededMS, in.StartMS)
+		}
+	}
+	return r.Retrying >= minStuckTasks && succeededMS < failedMS && f.lasts(r.MostFailed.FirstMS, stalledAfter) &&
+		f.NowMS-succeededMS >= stalledAfter.Milliseconds()
 }

@@ -2,8 +2,10 @@ package problems
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -19,12 +21,12 @@ const (
 )
 
 // stalled reports whether a task waits for something that is not about to end.
-func (f *Facts) stalled(t fsm.WaitingTask) bool {
+func (f *Facts) stalled(task string, t fsm.WaitingTask) bool {
 	if !f.lasts(t.SinceMS, stalledAfter) {
 		return false
 	}
 	if t.Throttle.Held && t.Throttle.Limit == nil {
-		return t.Throttle.UntilMS-f.NowMS > longPause.Milliseconds()
+		return t.Throttle.UntilMS-f.NowMS > longPause.Milliseconds() || f.startsInVain(task)
 	}
 	if !f.lasts(t.Holder.SinceMS, hungAfter) {
 		return false
@@ -35,6 +37,39 @@ func (f *Facts) stalled(t fsm.WaitingTask) bool {
 	return !t.Holder.Supervised
 }
 
+// startsInVain reports whether attempts of a task have kept starting for hungAfter without a
+// success. Rate-limited ones do not count as failures, so they can go on forever.
+func (f *Facts) startsInVain(task string) bool {
+	var latestMS int64
+	for _, in := range slices.Backward(f.intervals(history.Key{Task: task})) {
+		if in.Succeeded > 0 {
+			break
+		}
+		if in.Started > 0 {
+			latestMS = max(latestMS, in.StartMS)
+			if latestMS-in.EndMS >= hungAfter.Milliseconds() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// neverStarts reports whether a queue or task has had a backlog again and again for stalledAfter,
+// and no start. Tasks that expire or are replaced never grow old enough to show that.
+func (f *Facts) neverStarts(k history.Key) bool {
+	sinceMS := f.NowMS
+	for _, in := range slices.Backward(f.intervals(k)) {
+		if in.Started+in.Succeeded > 0 || sinceMS-in.EndMS >= stalledAfter.Milliseconds() {
+			break
+		}
+		if in.Backlog > 0 {
+			sinceMS = in.StartMS
+		}
+	}
+	return f.lasts(sinceMS, stalledAfter)
+}
+
 // mostUrgent returns the route of a queue for which pick returns a stalled task, or else the oldest
 // task. It returns nil if there is no task.
 func (f *Facts) mostUrgent(queue string, pick func(*fsm.WaitingRoute) fsm.WaitingTask) (oldest *fsm.WaitingRoute) {
@@ -42,7 +77,7 @@ func (f *Facts) mostUrgent(queue string, pick func(*fsm.WaitingRoute) fsm.Waitin
 		r := &f.Waiting[i]
 		switch {
 		case r.Queue != queue || pick(r).SinceMS == 0:
-		case f.stalled(pick(r)):
+		case f.stalled(r.Task, pick(r)):
 			return r
 		case oldest == nil || pick(r).SinceMS < pick(oldest).SinceMS:
 			oldest = r

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
@@ -49,7 +50,8 @@ func (f *Facts) laterWithoutWorkers() (all []found) {
 			continue
 		}
 		p := &apiv1.Problem{
-			Title: "No worker runs task " + r.Task, Queue: r.Queue, Task: r.Task,
+			Severe: f.neverStarts(history.Key{Task: r.Task}),
+			Title:  "No worker runs task " + r.Task, Queue: r.Queue, Task: r.Task,
 			Advice: "Start a worker for it in that queue. If it was renamed, register it under both names.",
 		}
 		var users []string

@@ -136,7 +136,9 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	}
 	t.M.State.Failures++
 	t.M.NoteFailure(s, l.Kind)
-	t.MeterWorkerFailure(j, s, l)
+	if !permanent { // that blames the input, and workers that take turns can get all the bad ones
+		t.MeterWorkerFailure(j, s, l)
+	}
 	lease.RecordAttempt(t, ref, tk, s, f, l, a.why, a.err)
 	tk.Attempts++
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
