@@ -1403,193 +1403,6 @@ func (x *StepStatus) GetFunction() bool {
 	return false
 }
 
-type ListJobsRequest struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// A job state, or an Activity.state. With queue or task, only the steps that match them count
-	// for the activity.
-	State       string      `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Workflow    string      `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	PageSize    uint32      `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken   string      `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	Consistency Consistency `protobuf:"varint,6,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	Scheduled   bool        `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // only jobs that are waiting for their start time
-	// Only jobs that contain this text, ignoring case, in their ID, key, headers, schedule, batch,
-	// names or errors, or at the start of their input.
-	Text       string            `protobuf:"bytes,8,opt,name=text,proto3" json:"text,omitempty"`
-	Where      map[string]string `protobuf:"bytes,100,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only jobs with these search attributes
-	PartOf     string            `protobuf:"bytes,101,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                           // only child jobs of this job
-	Queue      string            `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // only jobs with a step in this queue
-	Task       string            `protobuf:"bytes,111,opt,name=task,proto3" json:"task,omitempty"`                                                                             // only jobs with a step that runs this task
-	Partition  string            `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                                                                   // only jobs with this fairness key
-	Time       *JobTime          `protobuf:"bytes,113,opt,name=time,proto3" json:"time,omitempty"`
-	WithErrors bool              `protobuf:"varint,114,opt,name=with_errors,json=withErrors,proto3" json:"with_errors,omitempty"` // only jobs that have failed, or have had a failed attempt
-	WithInput  bool              `protobuf:"varint,115,opt,name=with_input,json=withInput,proto3" json:"with_input,omitempty"`    // set JobStatus.input_preview
-	// Only jobs whose error contains this text in "TYPE: MESSAGE", ignoring case. A * stands for any
-	// text, and a number matches only as a whole. The error of a job that has not failed is the last
-	// one of any task that has not succeeded.
-	Error         string `protobuf:"bytes,116,opt,name=error,proto3" json:"error,omitempty"`
-	Fingerprint   string `protobuf:"bytes,117,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only jobs whose error is in this group; see DeadJob
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListJobsRequest) Reset() {
-	*x = ListJobsRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[15]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListJobsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListJobsRequest) ProtoMessage() {}
-
-func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[15]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
-func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
-}
-
-func (x *ListJobsRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetWorkflow() string {
-	if x != nil {
-		return x.Workflow
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetPageSize() uint32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *ListJobsRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetConsistency() Consistency {
-	if x != nil {
-		return x.Consistency
-	}
-	return Consistency_CONSISTENCY_UNSPECIFIED
-}
-
-func (x *ListJobsRequest) GetScheduled() bool {
-	if x != nil {
-		return x.Scheduled
-	}
-	return false
-}
-
-func (x *ListJobsRequest) GetText() string {
-	if x != nil {
-		return x.Text
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetWhere() map[string]string {
-	if x != nil {
-		return x.Where
-	}
-	return nil
-}
-
-func (x *ListJobsRequest) GetPartOf() string {
-	if x != nil {
-		return x.PartOf
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetQueue() string {
-	if x != nil {
-		return x.Queue
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetTask() string {
-	if x != nil {
-		return x.Task
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetPartition() string {
-	if x != nil {
-		return x.Partition
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetTime() *JobTime {
-	if x != nil {
-		return x.Time
-	}
-	return nil
-}
-
-func (x *ListJobsRequest) GetWithErrors() bool {
-	if x != nil {
-		return x.WithErrors
-	}
-	return false
-}
-
-func (x *ListJobsRequest) GetWithInput() bool {
-	if x != nil {
-		return x.WithInput
-	}
-	return false
-}
-
-func (x *ListJobsRequest) GetError() string {
-	if x != nil {
-		return x.Error
-	}
-	return ""
-}
-
-func (x *ListJobsRequest) GetFingerprint() string {
-	if x != nil {
-		return x.Fingerprint
-	}
-	return ""
-}
-
 type FindJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -1602,7 +1415,7 @@ type FindJobRequest struct {
 
 func (x *FindJobRequest) Reset() {
 	*x = FindJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1614,7 +1427,7 @@ func (x *FindJobRequest) String() string {
 func (*FindJobRequest) ProtoMessage() {}
 
 func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1627,7 +1440,7 @@ func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobRequest.ProtoReflect.Descriptor instead.
 func (*FindJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FindJobRequest) GetNamespace() string {
@@ -1667,7 +1480,7 @@ type FindJobResponse struct {
 
 func (x *FindJobResponse) Reset() {
 	*x = FindJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1492,7 @@ func (x *FindJobResponse) String() string {
 func (*FindJobResponse) ProtoMessage() {}
 
 func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1505,7 @@ func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobResponse.ProtoReflect.Descriptor instead.
 func (*FindJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FindJobResponse) GetJob() string {
@@ -1714,7 +1527,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1539,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1552,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -1785,7 +1598,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1610,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1623,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListTasksRequest) GetId() string {
@@ -1873,7 +1686,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1698,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1711,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListTasksResponse) GetTasks() []*TaskStatus {
@@ -1943,7 +1756,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +1768,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +1781,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TaskStatus) GetStep() string {
@@ -2068,7 +1881,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +1893,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +1906,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -2134,7 +1947,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +1959,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +1972,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchJobResponse) GetJob() *JobStatus {
@@ -2187,7 +2000,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2012,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2025,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelJobRequest) GetId() string {
@@ -2246,7 +2059,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2258,7 +2071,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2271,7 +2084,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelJobResponse) GetState() string {
@@ -2304,7 +2117,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2129,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2142,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2373,7 +2186,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2385,7 +2198,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2398,7 +2211,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryJobResponse) GetState() string {
@@ -2448,7 +2261,7 @@ type StartJobRequest struct {
 
 func (x *StartJobRequest) Reset() {
 	*x = StartJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2273,7 @@ func (x *StartJobRequest) String() string {
 func (*StartJobRequest) ProtoMessage() {}
 
 func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2286,7 @@ func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobRequest.ProtoReflect.Descriptor instead.
 func (*StartJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StartJobRequest) GetId() string {
@@ -2514,7 +2327,7 @@ type StartJobResponse struct {
 
 func (x *StartJobResponse) Reset() {
 	*x = StartJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2339,7 @@ func (x *StartJobResponse) String() string {
 func (*StartJobResponse) ProtoMessage() {}
 
 func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2352,7 @@ func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobResponse.ProtoReflect.Descriptor instead.
 func (*StartJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartJobResponse) GetState() string {
@@ -2566,7 +2379,7 @@ type PurgeJobRequest struct {
 
 func (x *PurgeJobRequest) Reset() {
 	*x = PurgeJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2391,7 @@ func (x *PurgeJobRequest) String() string {
 func (*PurgeJobRequest) ProtoMessage() {}
 
 func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2404,7 @@ func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobRequest.ProtoReflect.Descriptor instead.
 func (*PurgeJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeJobRequest) GetId() string {
@@ -2617,7 +2430,7 @@ type PurgeJobResponse struct {
 
 func (x *PurgeJobResponse) Reset() {
 	*x = PurgeJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2442,7 @@ func (x *PurgeJobResponse) String() string {
 func (*PurgeJobResponse) ProtoMessage() {}
 
 func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2455,7 @@ func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobResponse.ProtoReflect.Descriptor instead.
 func (*PurgeJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeJobResponse) GetIndex() uint64 {
@@ -2666,7 +2479,7 @@ type PutChunkRequest struct {
 
 func (x *PutChunkRequest) Reset() {
 	*x = PutChunkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2491,7 @@ func (x *PutChunkRequest) String() string {
 func (*PutChunkRequest) ProtoMessage() {}
 
 func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2504,7 @@ func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkRequest.ProtoReflect.Descriptor instead.
 func (*PutChunkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutChunkRequest) GetBlob() []byte {
@@ -2731,7 +2544,7 @@ type PutChunkResponse struct {
 
 func (x *PutChunkResponse) Reset() {
 	*x = PutChunkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2556,7 @@ func (x *PutChunkResponse) String() string {
 func (*PutChunkResponse) ProtoMessage() {}
 
 func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2569,7 @@ func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkResponse.ProtoReflect.Descriptor instead.
 func (*PutChunkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutChunkResponse) GetIndex() uint64 {
@@ -2787,7 +2600,7 @@ type ReadValueRequest struct {
 
 func (x *ReadValueRequest) Reset() {
 	*x = ReadValueRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +2612,7 @@ func (x *ReadValueRequest) String() string {
 func (*ReadValueRequest) ProtoMessage() {}
 
 func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +2625,7 @@ func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueRequest.ProtoReflect.Descriptor instead.
 func (*ReadValueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadValueRequest) GetId() string {
@@ -2955,7 +2768,7 @@ type ReadValueResponse struct {
 
 func (x *ReadValueResponse) Reset() {
 	*x = ReadValueResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2967,7 +2780,7 @@ func (x *ReadValueResponse) String() string {
 func (*ReadValueResponse) ProtoMessage() {}
 
 func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2980,7 +2793,7 @@ func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueResponse.ProtoReflect.Descriptor instead.
 func (*ReadValueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadValueResponse) GetData() []byte {
@@ -3001,7 +2814,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +2826,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +2839,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Task) GetJob() []byte {
@@ -3079,7 +2892,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +2904,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +2917,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WorkRequest) GetHello() *Hello {
@@ -3208,7 +3021,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3033,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3046,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -3287,7 +3100,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3299,7 +3112,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3312,7 +3125,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -3363,7 +3176,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3188,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3201,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3449,7 +3262,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3274,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3287,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3599,7 +3412,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3424,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3437,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3655,7 +3468,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3480,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3493,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3735,7 +3548,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3560,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3573,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -3899,7 +3712,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3911,7 +3724,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3924,7 +3737,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -4025,7 +3838,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4037,7 +3850,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4050,7 +3863,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -4116,7 +3929,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +3941,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +3954,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -4271,7 +4084,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4096,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4109,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -4496,7 +4309,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4508,7 +4321,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4521,7 +4334,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4584,7 +4397,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4409,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4422,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4664,7 +4477,7 @@ type JournalWrite struct {
 
 func (x *JournalWrite) Reset() {
 	*x = JournalWrite{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4489,7 @@ func (x *JournalWrite) String() string {
 func (*JournalWrite) ProtoMessage() {}
 
 func (x *JournalWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4502,7 @@ func (x *JournalWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
 func (*JournalWrite) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JournalWrite) GetFence() *Fence {
@@ -4827,7 +4640,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +4652,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +4665,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JournalRecord) GetKind() string {
@@ -4987,7 +4800,7 @@ type JournalRef struct {
 
 func (x *JournalRef) Reset() {
 	*x = JournalRef{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +4812,7 @@ func (x *JournalRef) String() string {
 func (*JournalRef) ProtoMessage() {}
 
 func (x *JournalRef) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +4825,7 @@ func (x *JournalRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
 func (*JournalRef) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JournalRef) GetStep() string {
@@ -5047,7 +4860,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5059,7 +4872,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5072,7 +4885,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -5106,7 +4919,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5118,7 +4931,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +4944,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -5174,7 +4987,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5186,7 +4999,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5199,7 +5012,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -5324,7 +5137,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5149,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5162,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -5376,7 +5189,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5388,7 +5201,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5401,7 +5214,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -5431,7 +5244,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5256,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5269,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -5493,7 +5306,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5318,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5331,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -5589,7 +5402,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5414,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5427,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -5694,7 +5507,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5706,7 +5519,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5719,7 +5532,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -5994,7 +5807,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6006,7 +5819,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6019,7 +5832,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -6064,7 +5877,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6076,7 +5889,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6089,7 +5902,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -6139,7 +5952,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6151,7 +5964,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6164,7 +5977,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -6204,7 +6017,7 @@ type NodeSafeguards struct {
 
 func (x *NodeSafeguards) Reset() {
 	*x = NodeSafeguards{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6216,7 +6029,7 @@ func (x *NodeSafeguards) String() string {
 func (*NodeSafeguards) ProtoMessage() {}
 
 func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6229,7 +6042,7 @@ func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSafeguards.ProtoReflect.Descriptor instead.
 func (*NodeSafeguards) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeSafeguards) GetCertificateExpiresMs() int64 {
@@ -6294,7 +6107,7 @@ type StoredData struct {
 
 func (x *StoredData) Reset() {
 	*x = StoredData{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6119,7 @@ func (x *StoredData) String() string {
 func (*StoredData) ProtoMessage() {}
 
 func (x *StoredData) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6132,7 @@ func (x *StoredData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredData.ProtoReflect.Descriptor instead.
 func (*StoredData) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *StoredData) GetNamespace() string {
@@ -6372,7 +6185,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6197,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6210,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Node) GetId() string {
@@ -6523,7 +6336,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6535,7 +6348,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6548,7 +6361,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -6815,7 +6628,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6827,7 +6640,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6840,7 +6653,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -6880,7 +6693,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6892,7 +6705,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6905,7 +6718,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -6924,7 +6737,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6936,7 +6749,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6949,7 +6762,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -6967,7 +6780,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6979,7 +6792,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6992,7 +6805,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 type TransferLeadershipRequest struct {
@@ -7004,7 +6817,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7016,7 +6829,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7029,7 +6842,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -7047,7 +6860,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7059,7 +6872,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7072,7 +6885,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 type FinishUpgradeRequest struct {
@@ -7083,7 +6896,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7095,7 +6908,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7108,7 +6921,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -7121,7 +6934,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7133,7 +6946,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7146,7 +6959,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -7164,7 +6977,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +6989,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7002,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 type HashStateResponse struct {
@@ -7202,7 +7015,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7214,7 +7027,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7227,7 +7040,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -7254,7 +7067,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7079,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7092,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -7308,7 +7121,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[81]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7320,7 +7133,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[81]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7333,7 +7146,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{81}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -7364,676 +7177,12 @@ func (x *NodeHashResponse) GetNodeId() string {
 	return ""
 }
 
-// BulkOperation is an action on the jobs that match a filter.
-type BulkOperation struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Action string                 `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`  // CANCEL, RETRY_NOW, RETRY, REWIND, PAUSE, RESUME or DELETE
-	Filter *ListJobsRequest       `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`  // without namespace and paging
-	All    bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`       // required if the filter is empty, and only then allowed
-	From   string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`      // REWIND: as in RetryJobRequest
-	Resend bool                   `protobuf:"varint,5,opt,name=resend,proto3" json:"resend,omitempty"` // REWIND: as in RetryJobRequest
-	// From a PreviewBulkResponse: leave out the jobs that were submitted after that preview began.
-	Cutoff        int64 `protobuf:"varint,6,opt,name=cutoff,proto3" json:"cutoff,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BulkOperation) Reset() {
-	*x = BulkOperation{}
-	mi := &file_v1_fanfold_proto_msgTypes[82]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BulkOperation) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BulkOperation) ProtoMessage() {}
-
-func (x *BulkOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[82]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BulkOperation.ProtoReflect.Descriptor instead.
-func (*BulkOperation) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{82}
-}
-
-func (x *BulkOperation) GetAction() string {
-	if x != nil {
-		return x.Action
-	}
-	return ""
-}
-
-func (x *BulkOperation) GetFilter() *ListJobsRequest {
-	if x != nil {
-		return x.Filter
-	}
-	return nil
-}
-
-func (x *BulkOperation) GetAll() bool {
-	if x != nil {
-		return x.All
-	}
-	return false
-}
-
-func (x *BulkOperation) GetFrom() string {
-	if x != nil {
-		return x.From
-	}
-	return ""
-}
-
-func (x *BulkOperation) GetResend() bool {
-	if x != nil {
-		return x.Resend
-	}
-	return false
-}
-
-func (x *BulkOperation) GetCutoff() int64 {
-	if x != nil {
-		return x.Cutoff
-	}
-	return 0
-}
-
-type StartBulkRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// ULID; if "", the server chooses one and the call is not safe to retry
-	Id            string         `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string         `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Operation     *BulkOperation `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
-	Jobs          uint32         `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`                         // the rate limit: this many jobs per period_ms
-	PeriodMs      int64          `protobuf:"varint,5,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // if both are 0: 5,000 jobs per second
-	Reason        string         `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`                      // also recorded on the jobs that are canceled or paused
-	Expected      uint64         `protobuf:"varint,7,opt,name=expected,proto3" json:"expected,omitempty"`                 // the count of a preview, which is shown beside the progress
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StartBulkRequest) Reset() {
-	*x = StartBulkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[83]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StartBulkRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StartBulkRequest) ProtoMessage() {}
-
-func (x *StartBulkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[83]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StartBulkRequest.ProtoReflect.Descriptor instead.
-func (*StartBulkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{83}
-}
-
-func (x *StartBulkRequest) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *StartBulkRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *StartBulkRequest) GetOperation() *BulkOperation {
-	if x != nil {
-		return x.Operation
-	}
-	return nil
-}
-
-func (x *StartBulkRequest) GetJobs() uint32 {
-	if x != nil {
-		return x.Jobs
-	}
-	return 0
-}
-
-func (x *StartBulkRequest) GetPeriodMs() int64 {
-	if x != nil {
-		return x.PeriodMs
-	}
-	return 0
-}
-
-func (x *StartBulkRequest) GetReason() string {
-	if x != nil {
-		return x.Reason
-	}
-	return ""
-}
-
-func (x *StartBulkRequest) GetExpected() uint64 {
-	if x != nil {
-		return x.Expected
-	}
-	return 0
-}
-
-type StartBulkResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Existing      bool                   `protobuf:"varint,2,opt,name=existing,proto3" json:"existing,omitempty"`
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *StartBulkResponse) Reset() {
-	*x = StartBulkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[84]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *StartBulkResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*StartBulkResponse) ProtoMessage() {}
-
-func (x *StartBulkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[84]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use StartBulkResponse.ProtoReflect.Descriptor instead.
-func (*StartBulkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{84}
-}
-
-func (x *StartBulkResponse) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *StartBulkResponse) GetExisting() bool {
-	if x != nil {
-		return x.Existing
-	}
-	return false
-}
-
-func (x *StartBulkResponse) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-type PreviewBulkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Operation     *BulkOperation         `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`
-	PageToken     string                 `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PreviewBulkRequest) Reset() {
-	*x = PreviewBulkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[85]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PreviewBulkRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PreviewBulkRequest) ProtoMessage() {}
-
-func (x *PreviewBulkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[85]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PreviewBulkRequest.ProtoReflect.Descriptor instead.
-func (*PreviewBulkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{85}
-}
-
-func (x *PreviewBulkRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *PreviewBulkRequest) GetOperation() *BulkOperation {
-	if x != nil {
-		return x.Operation
-	}
-	return nil
-}
-
-func (x *PreviewBulkRequest) GetPageToken() string {
-	if x != nil {
-		return x.PageToken
-	}
-	return ""
-}
-
-// PreviewBulkResponse covers a part of the jobs. Add up all pages.
-type PreviewBulkResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workflows     []*BulkCount           `protobuf:"bytes,1,rep,name=workflows,proto3" json:"workflows,omitempty"`
-	Skipped       uint64                 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`   // jobs that match, but are in a state to which the action does not apply
-	Rejected      uint64                 `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"` // jobs for which the action is already known to be rejected
-	LastRejection string                 `protobuf:"bytes,4,opt,name=last_rejection,json=lastRejection,proto3" json:"last_rejection,omitempty"`
-	Cutoff        int64                  `protobuf:"varint,5,opt,name=cutoff,proto3" json:"cutoff,omitempty"` // for BulkOperation.cutoff, in later pages and in StartBulk
-	NextPageToken string                 `protobuf:"bytes,6,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PreviewBulkResponse) Reset() {
-	*x = PreviewBulkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[86]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PreviewBulkResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PreviewBulkResponse) ProtoMessage() {}
-
-func (x *PreviewBulkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[86]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PreviewBulkResponse.ProtoReflect.Descriptor instead.
-func (*PreviewBulkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{86}
-}
-
-func (x *PreviewBulkResponse) GetWorkflows() []*BulkCount {
-	if x != nil {
-		return x.Workflows
-	}
-	return nil
-}
-
-func (x *PreviewBulkResponse) GetSkipped() uint64 {
-	if x != nil {
-		return x.Skipped
-	}
-	return 0
-}
-
-func (x *PreviewBulkResponse) GetRejected() uint64 {
-	if x != nil {
-		return x.Rejected
-	}
-	return 0
-}
-
-func (x *PreviewBulkResponse) GetLastRejection() string {
-	if x != nil {
-		return x.LastRejection
-	}
-	return ""
-}
-
-func (x *PreviewBulkResponse) GetCutoff() int64 {
-	if x != nil {
-		return x.Cutoff
-	}
-	return 0
-}
-
-func (x *PreviewBulkResponse) GetNextPageToken() string {
-	if x != nil {
-		return x.NextPageToken
-	}
-	return ""
-}
-
-type BulkCount struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workflow      string                 `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	Jobs          uint64                 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	Example       string                 `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BulkCount) Reset() {
-	*x = BulkCount{}
-	mi := &file_v1_fanfold_proto_msgTypes[87]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BulkCount) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BulkCount) ProtoMessage() {}
-
-func (x *BulkCount) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[87]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BulkCount.ProtoReflect.Descriptor instead.
-func (*BulkCount) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{87}
-}
-
-func (x *BulkCount) GetWorkflow() string {
-	if x != nil {
-		return x.Workflow
-	}
-	return ""
-}
-
-func (x *BulkCount) GetJobs() uint64 {
-	if x != nil {
-		return x.Jobs
-	}
-	return 0
-}
-
-func (x *BulkCount) GetExample() string {
-	if x != nil {
-		return x.Example
-	}
-	return ""
-}
-
-type ListBulksRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListBulksRequest) Reset() {
-	*x = ListBulksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[88]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListBulksRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListBulksRequest) ProtoMessage() {}
-
-func (x *ListBulksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[88]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListBulksRequest.ProtoReflect.Descriptor instead.
-func (*ListBulksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{88}
-}
-
-func (x *ListBulksRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *ListBulksRequest) GetConsistency() Consistency {
-	if x != nil {
-		return x.Consistency
-	}
-	return Consistency_CONSISTENCY_UNSPECIFIED
-}
-
-type ListBulksResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Bulks         []*BulkStatus          `protobuf:"bytes,1,rep,name=bulks,proto3" json:"bulks,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListBulksResponse) Reset() {
-	*x = ListBulksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[89]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListBulksResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListBulksResponse) ProtoMessage() {}
-
-func (x *ListBulksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[89]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListBulksResponse.ProtoReflect.Descriptor instead.
-func (*ListBulksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{89}
-}
-
-func (x *ListBulksResponse) GetBulks() []*BulkStatus {
-	if x != nil {
-		return x.Bulks
-	}
-	return nil
-}
-
-func (x *ListBulksResponse) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-type BulkStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // RUNNING, DONE, STOPPED
-	Request       *StartBulkRequest      `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
-	Filter        string                 `protobuf:"bytes,4,opt,name=filter,proto3" json:"filter,omitempty"` // the request's filter, for people
-	StartedMs     int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
-	EndedMs       int64                  `protobuf:"varint,6,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`
-	Done          uint64                 `protobuf:"varint,7,opt,name=done,proto3" json:"done,omitempty"`
-	Rejected      uint64                 `protobuf:"varint,8,opt,name=rejected,proto3" json:"rejected,omitempty"`
-	LastRejection string                 `protobuf:"bytes,9,opt,name=last_rejection,json=lastRejection,proto3" json:"last_rejection,omitempty"`
-	Waiting       string                 `protobuf:"bytes,10,opt,name=waiting,proto3" json:"waiting,omitempty"` // why the operation cannot continue for now
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BulkStatus) Reset() {
-	*x = BulkStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[90]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BulkStatus) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BulkStatus) ProtoMessage() {}
-
-func (x *BulkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[90]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BulkStatus.ProtoReflect.Descriptor instead.
-func (*BulkStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{90}
-}
-
-func (x *BulkStatus) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *BulkStatus) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *BulkStatus) GetRequest() *StartBulkRequest {
-	if x != nil {
-		return x.Request
-	}
-	return nil
-}
-
-func (x *BulkStatus) GetFilter() string {
-	if x != nil {
-		return x.Filter
-	}
-	return ""
-}
-
-func (x *BulkStatus) GetStartedMs() int64 {
-	if x != nil {
-		return x.StartedMs
-	}
-	return 0
-}
-
-func (x *BulkStatus) GetEndedMs() int64 {
-	if x != nil {
-		return x.EndedMs
-	}
-	return 0
-}
-
-func (x *BulkStatus) GetDone() uint64 {
-	if x != nil {
-		return x.Done
-	}
-	return 0
-}
-
-func (x *BulkStatus) GetRejected() uint64 {
-	if x != nil {
-		return x.Rejected
-	}
-	return 0
-}
-
-func (x *BulkStatus) GetLastRejection() string {
-	if x != nil {
-		return x.LastRejection
-	}
-	return ""
-}
-
-func (x *BulkStatus) GetWaiting() string {
-	if x != nil {
-		return x.Waiting
-	}
-	return ""
-}
-
 var File_v1_fanfold_proto protoreflect.FileDescriptor
 
 const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/fanfold.proto\x12\n" +
-	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/journal.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/workflows.proto\x1a\x12v1/schedules.proto\"8\n" +
+	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x11v1/job_list.proto\x1a\x10v1/journal.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/workflows.proto\x1a\x12v1/schedules.proto\"8\n" +
 	"\x11SubmitJobsRequest\x12#\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0f.fanfold.v1.JobR\x04jobs\"^\n" +
 	"\x12SubmitJobsResponse\x122\n" +
@@ -8167,33 +7316,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tdiscarded\x18# \x01(\x04R\tdiscarded\x12!\n" +
 	"\fmax_parallel\x18Z \x01(\rR\vmaxParallel\x12\x1a\n" +
 	"\btolerate\x18[ \x01(\x04R\btolerate\x12\x1a\n" +
-	"\bfunction\x185 \x01(\bR\bfunction\"\x84\x05\n" +
-	"\x0fListJobsRequest\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
-	"\bworkflow\x18\x03 \x01(\tR\bworkflow\x12\x1b\n" +
-	"\tpage_size\x18\x04 \x01(\rR\bpageSize\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\x129\n" +
-	"\vconsistency\x18\x06 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x1c\n" +
-	"\tscheduled\x18\a \x01(\bR\tscheduled\x12\x12\n" +
-	"\x04text\x18\b \x01(\tR\x04text\x12<\n" +
-	"\x05where\x18d \x03(\v2&.fanfold.v1.ListJobsRequest.WhereEntryR\x05where\x12\x17\n" +
-	"\apart_of\x18e \x01(\tR\x06partOf\x12\x14\n" +
-	"\x05queue\x18n \x01(\tR\x05queue\x12\x12\n" +
-	"\x04task\x18o \x01(\tR\x04task\x12\x1c\n" +
-	"\tpartition\x18p \x01(\tR\tpartition\x12'\n" +
-	"\x04time\x18q \x01(\v2\x13.fanfold.v1.JobTimeR\x04time\x12\x1f\n" +
-	"\vwith_errors\x18r \x01(\bR\n" +
-	"withErrors\x12\x1d\n" +
-	"\n" +
-	"with_input\x18s \x01(\bR\twithInput\x12\x14\n" +
-	"\x05error\x18t \x01(\tR\x05error\x12 \n" +
-	"\vfingerprint\x18u \x01(\tR\vfingerprint\x1a8\n" +
-	"\n" +
-	"WhereEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\bfunction\x185 \x01(\bR\bfunction\"\x7f\n" +
 	"\x0eFindJobRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x10\n" +
@@ -8721,62 +7844,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xb2\x01\n" +
-	"\rBulkOperation\x12\x16\n" +
-	"\x06action\x18\x01 \x01(\tR\x06action\x123\n" +
-	"\x06filter\x18\x02 \x01(\v2\x1b.fanfold.v1.ListJobsRequestR\x06filter\x12\x10\n" +
-	"\x03all\x18\x03 \x01(\bR\x03all\x12\x12\n" +
-	"\x04from\x18\x04 \x01(\tR\x04from\x12\x16\n" +
-	"\x06resend\x18\x05 \x01(\bR\x06resend\x12\x16\n" +
-	"\x06cutoff\x18\x06 \x01(\x03R\x06cutoff\"\xde\x01\n" +
-	"\x10StartBulkRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x127\n" +
-	"\toperation\x18\x03 \x01(\v2\x19.fanfold.v1.BulkOperationR\toperation\x12\x12\n" +
-	"\x04jobs\x18\x04 \x01(\rR\x04jobs\x12\x1b\n" +
-	"\tperiod_ms\x18\x05 \x01(\x03R\bperiodMs\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
-	"\bexpected\x18\a \x01(\x04R\bexpected\"U\n" +
-	"\x11StartBulkResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\x8a\x01\n" +
-	"\x12PreviewBulkRequest\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x127\n" +
-	"\toperation\x18\x02 \x01(\v2\x19.fanfold.v1.BulkOperationR\toperation\x12\x1d\n" +
-	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xe7\x01\n" +
-	"\x13PreviewBulkResponse\x123\n" +
-	"\tworkflows\x18\x01 \x03(\v2\x15.fanfold.v1.BulkCountR\tworkflows\x12\x18\n" +
-	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x1a\n" +
-	"\brejected\x18\x03 \x01(\x04R\brejected\x12%\n" +
-	"\x0elast_rejection\x18\x04 \x01(\tR\rlastRejection\x12\x16\n" +
-	"\x06cutoff\x18\x05 \x01(\x03R\x06cutoff\x12&\n" +
-	"\x0fnext_page_token\x18\x06 \x01(\tR\rnextPageToken\"U\n" +
-	"\tBulkCount\x12\x1a\n" +
-	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x12\n" +
-	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\"k\n" +
-	"\x10ListBulksRequest\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"W\n" +
-	"\x11ListBulksResponse\x12,\n" +
-	"\x05bulks\x18\x01 \x03(\v2\x16.fanfold.v1.BulkStatusR\x05bulks\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xad\x02\n" +
-	"\n" +
-	"BulkStatus\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\tR\x05state\x126\n" +
-	"\arequest\x18\x03 \x01(\v2\x1c.fanfold.v1.StartBulkRequestR\arequest\x12\x16\n" +
-	"\x06filter\x18\x04 \x01(\tR\x06filter\x12\x1d\n" +
-	"\n" +
-	"started_ms\x18\x05 \x01(\x03R\tstartedMs\x12\x19\n" +
-	"\bended_ms\x18\x06 \x01(\x03R\aendedMs\x12\x12\n" +
-	"\x04done\x18\a \x01(\x04R\x04done\x12\x1a\n" +
-	"\brejected\x18\b \x01(\x04R\brejected\x12%\n" +
-	"\x0elast_rejection\x18\t \x01(\tR\rlastRejection\x12\x18\n" +
-	"\awaiting\x18\n" +
-	" \x01(\tR\awaiting2\x8dD\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x8dD\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -8904,7 +7972,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fGetNamespace\x12\x1f.fanfold.v1.GetNamespaceRequest\x1a .fanfold.v1.GetNamespaceResponse\x12W\n" +
 	"\x0eListNamespaces\x12!.fanfold.v1.ListNamespacesRequest\x1a\".fanfold.v1.ListNamespacesResponse\x12Z\n" +
 	"\x0fDeleteNamespace\x12\".fanfold.v1.DeleteNamespaceRequest\x1a#.fanfold.v1.DeleteNamespaceResponse\x12Q\n" +
-	"\fPurgeReplies\x12\x1f.fanfold.v1.PurgeRepliesRequest\x1a .fanfold.v1.PurgeRepliesResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1P\x02P\x03b\x06proto3"
+	"\fPurgeReplies\x12\x1f.fanfold.v1.PurgeRepliesRequest\x1a .fanfold.v1.PurgeRepliesResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1P\x02P\x03P\x04b\x06proto3"
 
 var (
 	file_v1_fanfold_proto_rawDescOnce sync.Once
@@ -8918,7 +7986,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -8935,606 +8003,591 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*JobStatus)(nil),                  // 12: fanfold.v1.JobStatus
 	(*UndoStatus)(nil),                 // 13: fanfold.v1.UndoStatus
 	(*StepStatus)(nil),                 // 14: fanfold.v1.StepStatus
-	(*ListJobsRequest)(nil),            // 15: fanfold.v1.ListJobsRequest
-	(*FindJobRequest)(nil),             // 16: fanfold.v1.FindJobRequest
-	(*FindJobResponse)(nil),            // 17: fanfold.v1.FindJobResponse
-	(*ListJobsResponse)(nil),           // 18: fanfold.v1.ListJobsResponse
-	(*ListTasksRequest)(nil),           // 19: fanfold.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),          // 20: fanfold.v1.ListTasksResponse
-	(*TaskStatus)(nil),                 // 21: fanfold.v1.TaskStatus
-	(*WatchJobRequest)(nil),            // 22: fanfold.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),           // 23: fanfold.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),           // 24: fanfold.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 25: fanfold.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),            // 26: fanfold.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),           // 27: fanfold.v1.RetryJobResponse
-	(*StartJobRequest)(nil),            // 28: fanfold.v1.StartJobRequest
-	(*StartJobResponse)(nil),           // 29: fanfold.v1.StartJobResponse
-	(*PurgeJobRequest)(nil),            // 30: fanfold.v1.PurgeJobRequest
-	(*PurgeJobResponse)(nil),           // 31: fanfold.v1.PurgeJobResponse
-	(*PutChunkRequest)(nil),            // 32: fanfold.v1.PutChunkRequest
-	(*PutChunkResponse)(nil),           // 33: fanfold.v1.PutChunkResponse
-	(*ReadValueRequest)(nil),           // 34: fanfold.v1.ReadValueRequest
-	(*ReadValueResponse)(nil),          // 35: fanfold.v1.ReadValueResponse
-	(*Task)(nil),                       // 36: fanfold.v1.Task
-	(*WorkRequest)(nil),                // 37: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 38: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 39: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 40: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 41: fanfold.v1.Hello
-	(*QueueSlots)(nil),                 // 42: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 43: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 44: fanfold.v1.Report
-	(*Failure)(nil),                    // 45: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 46: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 47: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 48: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 49: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 50: fanfold.v1.Revoke
-	(*JournalWrite)(nil),               // 51: fanfold.v1.JournalWrite
-	(*JournalRecord)(nil),              // 52: fanfold.v1.JournalRecord
-	(*JournalRef)(nil),                 // 53: fanfold.v1.JournalRef
-	(*ListWorkersRequest)(nil),         // 54: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 55: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 56: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 57: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 58: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 59: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 60: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 61: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 62: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 63: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 64: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 65: fanfold.v1.ReleasedTask
-	(*NodeSafeguards)(nil),             // 66: fanfold.v1.NodeSafeguards
-	(*StoredData)(nil),                 // 67: fanfold.v1.StoredData
-	(*Node)(nil),                       // 68: fanfold.v1.Node
-	(*Counters)(nil),                   // 69: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 70: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 71: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 72: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 73: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 74: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 75: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 76: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 77: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 78: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 79: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 80: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 81: fanfold.v1.NodeHashResponse
-	(*BulkOperation)(nil),              // 82: fanfold.v1.BulkOperation
-	(*StartBulkRequest)(nil),           // 83: fanfold.v1.StartBulkRequest
-	(*StartBulkResponse)(nil),          // 84: fanfold.v1.StartBulkResponse
-	(*PreviewBulkRequest)(nil),         // 85: fanfold.v1.PreviewBulkRequest
-	(*PreviewBulkResponse)(nil),        // 86: fanfold.v1.PreviewBulkResponse
-	(*BulkCount)(nil),                  // 87: fanfold.v1.BulkCount
-	(*ListBulksRequest)(nil),           // 88: fanfold.v1.ListBulksRequest
-	(*ListBulksResponse)(nil),          // 89: fanfold.v1.ListBulksResponse
-	(*BulkStatus)(nil),                 // 90: fanfold.v1.BulkStatus
-	nil,                                // 91: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 92: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 93: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 94: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 95: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 96: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 97: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 98: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 99: fanfold.v1.TaskError
-	(Consistency)(0),                   // 100: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 101: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 102: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 103: fanfold.v1.Activity
-	(*Progress)(nil),                   // 104: fanfold.v1.Progress
-	(*Fence)(nil),                      // 105: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 106: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 107: fanfold.v1.LogLine
-	(*Value)(nil),                      // 108: fanfold.v1.Value
-	(*JournalStep)(nil),                // 109: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 110: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 111: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 112: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 113: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 114: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 115: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 116: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 117: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 118: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 119: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 120: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 121: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 122: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 123: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 124: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 125: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 126: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 127: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 128: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 129: fanfold.v1.GetWorkflowRequest
-	(*DeleteWorkflowRequest)(nil),      // 130: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 131: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 132: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 133: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 134: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 135: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 136: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 137: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 138: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 139: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 140: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 141: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 142: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 143: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 144: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 145: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 146: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 147: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 148: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 149: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 150: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 151: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 152: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 153: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 154: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 155: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 156: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 157: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 158: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 159: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 160: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 161: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 162: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 163: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 164: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 165: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 166: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 167: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 168: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 169: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 170: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 171: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 172: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 173: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 174: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 175: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 176: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 177: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 178: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 179: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 180: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 181: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 182: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 183: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 184: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 185: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 186: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 187: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 188: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 189: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 190: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 191: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 192: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 193: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 194: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 195: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 196: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 197: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 198: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 199: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 200: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 201: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 202: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 203: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 204: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 205: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 206: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 207: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 208: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 209: fanfold.v1.GetWorkflowResponse
-	(*DeleteWorkflowResponse)(nil),     // 210: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 211: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 212: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 213: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 214: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 215: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 216: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 217: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 218: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 219: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 220: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 221: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 222: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 223: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 224: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 225: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 226: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 227: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 228: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 229: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 230: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 231: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 232: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 233: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 234: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 235: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 236: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 237: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 238: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 239: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 240: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 241: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 242: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 243: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 244: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 245: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 246: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 247: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 248: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 249: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 250: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 251: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 252: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 253: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 254: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 255: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 256: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 257: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 258: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 259: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 260: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 261: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 262: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 263: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 264: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 265: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 266: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 267: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 268: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 269: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 270: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 271: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 272: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 273: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 274: fanfold.v1.PurgeRepliesResponse
+	(*FindJobRequest)(nil),             // 15: fanfold.v1.FindJobRequest
+	(*FindJobResponse)(nil),            // 16: fanfold.v1.FindJobResponse
+	(*ListJobsResponse)(nil),           // 17: fanfold.v1.ListJobsResponse
+	(*ListTasksRequest)(nil),           // 18: fanfold.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),          // 19: fanfold.v1.ListTasksResponse
+	(*TaskStatus)(nil),                 // 20: fanfold.v1.TaskStatus
+	(*WatchJobRequest)(nil),            // 21: fanfold.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),           // 22: fanfold.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),           // 23: fanfold.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 24: fanfold.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),            // 25: fanfold.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 26: fanfold.v1.RetryJobResponse
+	(*StartJobRequest)(nil),            // 27: fanfold.v1.StartJobRequest
+	(*StartJobResponse)(nil),           // 28: fanfold.v1.StartJobResponse
+	(*PurgeJobRequest)(nil),            // 29: fanfold.v1.PurgeJobRequest
+	(*PurgeJobResponse)(nil),           // 30: fanfold.v1.PurgeJobResponse
+	(*PutChunkRequest)(nil),            // 31: fanfold.v1.PutChunkRequest
+	(*PutChunkResponse)(nil),           // 32: fanfold.v1.PutChunkResponse
+	(*ReadValueRequest)(nil),           // 33: fanfold.v1.ReadValueRequest
+	(*ReadValueResponse)(nil),          // 34: fanfold.v1.ReadValueResponse
+	(*Task)(nil),                       // 35: fanfold.v1.Task
+	(*WorkRequest)(nil),                // 36: fanfold.v1.WorkRequest
+	(*PollWorkRequest)(nil),            // 37: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 38: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 39: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 40: fanfold.v1.Hello
+	(*QueueSlots)(nil),                 // 41: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 42: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 43: fanfold.v1.Report
+	(*Failure)(nil),                    // 44: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 45: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 46: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 47: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 48: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 49: fanfold.v1.Revoke
+	(*JournalWrite)(nil),               // 50: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 51: fanfold.v1.JournalRecord
+	(*JournalRef)(nil),                 // 52: fanfold.v1.JournalRef
+	(*ListWorkersRequest)(nil),         // 53: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 54: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 55: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 56: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 57: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 58: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 59: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 60: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 61: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 62: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 63: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 64: fanfold.v1.ReleasedTask
+	(*NodeSafeguards)(nil),             // 65: fanfold.v1.NodeSafeguards
+	(*StoredData)(nil),                 // 66: fanfold.v1.StoredData
+	(*Node)(nil),                       // 67: fanfold.v1.Node
+	(*Counters)(nil),                   // 68: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 69: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 70: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 71: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 72: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 73: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 74: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 75: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 76: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 77: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 78: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 79: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 80: fanfold.v1.NodeHashResponse
+	nil,                                // 81: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 82: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 83: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 84: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 85: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 86: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 87: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 88: fanfold.v1.TaskError
+	(Consistency)(0),                   // 89: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 90: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 91: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 92: fanfold.v1.Activity
+	(*Progress)(nil),                   // 93: fanfold.v1.Progress
+	(*Fence)(nil),                      // 94: fanfold.v1.Fence
+	(*LogLine)(nil),                    // 95: fanfold.v1.LogLine
+	(*Value)(nil),                      // 96: fanfold.v1.Value
+	(*JournalStep)(nil),                // 97: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 98: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 99: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 100: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 101: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 102: fanfold.v1.Queue
+	(*ListJobsRequest)(nil),            // 103: fanfold.v1.ListJobsRequest
+	(*CountJobsRequest)(nil),           // 104: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 105: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 106: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 107: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 108: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 109: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 110: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 111: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 112: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 113: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 114: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 115: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 116: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 117: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 118: fanfold.v1.GetWorkflowRequest
+	(*DeleteWorkflowRequest)(nil),      // 119: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 120: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 121: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 122: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 123: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 124: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 125: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 126: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 127: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 128: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 129: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 130: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 131: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 132: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 133: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 134: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 135: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 136: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 137: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 138: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 139: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 140: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 141: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 142: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 143: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 144: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 145: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 146: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 147: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 148: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 149: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 150: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 151: fanfold.v1.ListRedrivesRequest
+	(*StartBulkRequest)(nil),           // 152: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 153: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 154: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 155: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 156: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 157: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 158: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 159: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 160: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 161: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 162: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 163: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 164: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 165: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 166: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 167: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 168: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 169: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 170: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 171: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 172: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 173: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 174: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 175: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 176: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 177: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 178: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 179: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 180: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 181: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 182: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 183: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 184: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 185: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 186: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 187: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 188: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 189: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 190: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 191: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 192: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 193: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 194: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 195: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 196: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 197: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 198: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 199: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 200: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 201: fanfold.v1.GetWorkflowResponse
+	(*DeleteWorkflowResponse)(nil),     // 202: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 203: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 204: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 205: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 206: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 207: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 208: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 209: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 210: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 211: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 212: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 213: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 214: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 215: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 216: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 217: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 218: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 219: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 220: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 221: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 222: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 223: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 224: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 225: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 226: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 227: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 228: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 229: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 230: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 231: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 232: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 233: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 234: fanfold.v1.ListRedrivesResponse
+	(*StartBulkResponse)(nil),          // 235: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 236: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 237: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 238: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 239: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 240: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 241: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 242: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 243: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 244: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 245: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 246: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 247: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 248: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 249: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 250: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 251: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 252: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 253: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 254: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 255: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 256: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 257: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 258: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 259: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 260: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 261: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 262: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 263: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 264: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 265: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 266: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 267: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 268: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 269: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	97,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	86,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	98,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	87,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	99,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	88,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	98,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	99,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	99,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	100, // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	87,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	88,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	88,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	89,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	101, // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	99,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	90,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	88,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	91,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	81,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	102, // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	92,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	103, // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	99,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	104, // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	105, // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	100, // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	93,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	106, // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
-	12,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	100, // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	21,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	99,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	104, // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	105, // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
-	12,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	36,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	53,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	100, // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	41,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	44,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	104, // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	42,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	40,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	51,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	42,  // 42: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
-	41,  // 43: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	105, // 44: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	37,  // 45: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	105, // 46: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	105, // 47: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	105, // 48: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	36,  // 49: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	107, // 50: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	105, // 51: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	42,  // 52: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	43,  // 53: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	94,  // 54: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	105, // 55: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	36,  // 56: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	108, // 57: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	45,  // 58: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 59: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	109, // 60: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	99,  // 61: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	52,  // 62: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	47,  // 63: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	48,  // 64: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	49,  // 65: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	50,  // 66: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	105, // 67: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	105, // 68: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	36,  // 69: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	95,  // 70: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 71: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	110, // 72: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	105, // 73: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	105, // 74: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	105, // 75: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	36,  // 76: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	52,  // 77: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 78: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	108, // 79: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	111, // 80: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	108, // 81: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	99,  // 82: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	112, // 83: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	111, // 84: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	100, // 85: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	56,  // 86: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	42,  // 87: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 88: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	43,  // 89: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	96,  // 90: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	42,  // 91: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	113, // 92: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	100, // 93: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	114, // 94: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	68,  // 95: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	69,  // 96: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	60,  // 97: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	61,  // 98: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	64,  // 99: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	65,  // 100: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	63,  // 101: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	66,  // 102: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
-	67,  // 103: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	15,  // 104: fanfold.v1.BulkOperation.filter:type_name -> fanfold.v1.ListJobsRequest
-	82,  // 105: fanfold.v1.StartBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
-	82,  // 106: fanfold.v1.PreviewBulkRequest.operation:type_name -> fanfold.v1.BulkOperation
-	87,  // 107: fanfold.v1.PreviewBulkResponse.workflows:type_name -> fanfold.v1.BulkCount
-	100, // 108: fanfold.v1.ListBulksRequest.consistency:type_name -> fanfold.v1.Consistency
-	90,  // 109: fanfold.v1.ListBulksResponse.bulks:type_name -> fanfold.v1.BulkStatus
-	83,  // 110: fanfold.v1.BulkStatus.request:type_name -> fanfold.v1.StartBulkRequest
-	0,   // 111: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 112: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 113: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 114: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 115: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	15,  // 116: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	115, // 117: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	116, // 118: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	117, // 119: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	118, // 120: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	19,  // 121: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	22,  // 122: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	24,  // 123: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	26,  // 124: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	119, // 125: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	28,  // 126: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	120, // 127: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	121, // 128: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	122, // 129: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	123, // 130: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	124, // 131: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	125, // 132: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	126, // 133: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	127, // 134: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	128, // 135: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	129, // 136: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	130, // 137: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	131, // 138: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	132, // 139: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	133, // 140: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 141: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	134, // 142: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	30,  // 143: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	32,  // 144: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	34,  // 145: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	37,  // 146: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	38,  // 147: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	39,  // 148: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 149: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	54,  // 150: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	57,  // 151: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	59,  // 152: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	70,  // 153: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	72,  // 154: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	74,  // 155: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	76,  // 156: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	78,  // 157: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	80,  // 158: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	135, // 159: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	136, // 160: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	137, // 161: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	138, // 162: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	139, // 163: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	140, // 164: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	141, // 165: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	142, // 166: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	143, // 167: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	144, // 168: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	145, // 169: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	146, // 170: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	147, // 171: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	148, // 172: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	149, // 173: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	150, // 174: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	151, // 175: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	152, // 176: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	153, // 177: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	154, // 178: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	155, // 179: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	156, // 180: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	157, // 181: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	158, // 182: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	159, // 183: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	160, // 184: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	161, // 185: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	162, // 186: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	83,  // 187: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	85,  // 188: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	88,  // 189: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	163, // 190: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	164, // 191: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	165, // 192: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	166, // 193: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	167, // 194: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	168, // 195: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	169, // 196: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	170, // 197: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	171, // 198: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	172, // 199: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	173, // 200: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	174, // 201: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	175, // 202: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	176, // 203: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	177, // 204: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	178, // 205: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	179, // 206: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	180, // 207: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	181, // 208: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	182, // 209: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	183, // 210: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	184, // 211: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	185, // 212: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	186, // 213: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	187, // 214: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	188, // 215: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	189, // 216: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	190, // 217: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	191, // 218: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	192, // 219: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	193, // 220: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	194, // 221: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 222: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 223: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 224: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 225: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 226: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	18,  // 227: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	195, // 228: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	196, // 229: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	197, // 230: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	198, // 231: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	20,  // 232: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	23,  // 233: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	25,  // 234: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	27,  // 235: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	199, // 236: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	29,  // 237: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	200, // 238: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	201, // 239: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	202, // 240: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	203, // 241: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	204, // 242: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	205, // 243: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	206, // 244: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	207, // 245: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	208, // 246: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	209, // 247: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	210, // 248: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	211, // 249: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	212, // 250: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	213, // 251: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 252: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	214, // 253: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	31,  // 254: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	33,  // 255: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	35,  // 256: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	46,  // 257: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	46,  // 258: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	46,  // 259: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 260: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	55,  // 261: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	58,  // 262: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	62,  // 263: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	71,  // 264: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	73,  // 265: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	75,  // 266: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	77,  // 267: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	79,  // 268: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	81,  // 269: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	215, // 270: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	216, // 271: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	217, // 272: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	218, // 273: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	219, // 274: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	220, // 275: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	221, // 276: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	222, // 277: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	223, // 278: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	224, // 279: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	225, // 280: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	226, // 281: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	227, // 282: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	228, // 283: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	229, // 284: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	230, // 285: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	231, // 286: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	232, // 287: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	233, // 288: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	234, // 289: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	235, // 290: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	236, // 291: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	237, // 292: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	238, // 293: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	239, // 294: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	240, // 295: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	241, // 296: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	242, // 297: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	84,  // 298: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	86,  // 299: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	89,  // 300: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	243, // 301: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	244, // 302: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	245, // 303: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	246, // 304: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	247, // 305: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	248, // 306: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	249, // 307: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	250, // 308: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	251, // 309: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	252, // 310: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	253, // 311: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	254, // 312: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	255, // 313: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	256, // 314: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	257, // 315: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	258, // 316: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	259, // 317: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	260, // 318: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	261, // 319: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	262, // 320: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	263, // 321: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	264, // 322: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	265, // 323: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	266, // 324: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	267, // 325: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	268, // 326: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	269, // 327: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	270, // 328: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	271, // 329: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	272, // 330: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	273, // 331: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	274, // 332: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	222, // [222:333] is the sub-list for method output_type
-	111, // [111:222] is the sub-list for method input_type
-	111, // [111:111] is the sub-list for extension type_name
-	111, // [111:111] is the sub-list for extension extendee
-	0,   // [0:111] is the sub-list for field type_name
+	91,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	82,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	92,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	88,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	93,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	94,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	12,  // 23: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
+	89,  // 24: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	20,  // 25: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	88,  // 26: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	93,  // 27: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	94,  // 28: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	12,  // 29: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
+	35,  // 30: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	52,  // 31: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	89,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	40,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	43,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	93,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	41,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	39,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	50,  // 38: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	41,  // 39: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	40,  // 40: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	94,  // 41: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	36,  // 42: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	94,  // 43: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	94,  // 44: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	94,  // 45: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	35,  // 46: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	95,  // 47: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	94,  // 48: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	41,  // 49: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 50: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	83,  // 51: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	94,  // 52: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	35,  // 53: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	96,  // 54: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	44,  // 55: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 56: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	97,  // 57: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	88,  // 58: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	51,  // 59: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	46,  // 60: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	47,  // 61: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	48,  // 62: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	49,  // 63: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	94,  // 64: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	94,  // 65: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	35,  // 66: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	84,  // 67: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 68: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	98,  // 69: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	94,  // 70: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	94,  // 71: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	94,  // 72: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	35,  // 73: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	51,  // 74: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 75: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	96,  // 76: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	99,  // 77: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	96,  // 78: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	88,  // 79: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	100, // 80: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	99,  // 81: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	89,  // 82: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	55,  // 83: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 84: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 85: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 86: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	85,  // 87: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 88: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	101, // 89: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	89,  // 90: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	102, // 91: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	67,  // 92: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	68,  // 93: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	59,  // 94: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	60,  // 95: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	63,  // 96: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	64,  // 97: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	62,  // 98: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	65,  // 99: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	66,  // 100: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	0,   // 101: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 102: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 103: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 104: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	15,  // 105: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	103, // 106: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	104, // 107: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	105, // 108: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	106, // 109: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	107, // 110: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	18,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	108, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	109, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	110, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	111, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	112, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	113, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	114, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	115, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	116, // 124: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	117, // 125: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	118, // 126: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	119, // 127: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	120, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	121, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	122, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	123, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	53,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	56,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	58,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	69,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	71,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	73,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	75,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	77,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	79,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	124, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	125, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	126, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	127, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	128, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	129, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	130, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	131, // 156: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	132, // 157: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	133, // 158: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	134, // 159: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	135, // 160: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	136, // 161: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	137, // 162: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	138, // 163: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	139, // 164: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	140, // 165: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	141, // 166: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	142, // 167: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	143, // 168: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	144, // 169: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	145, // 170: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	146, // 171: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	147, // 172: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	148, // 173: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	149, // 174: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	150, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	151, // 176: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	152, // 177: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	153, // 178: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	154, // 179: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	155, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	156, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	157, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	158, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	159, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	160, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	161, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	162, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	163, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	164, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	165, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	166, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	167, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	168, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	169, // 194: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	170, // 195: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	171, // 196: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	172, // 197: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	173, // 198: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	174, // 199: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	175, // 200: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	176, // 201: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	177, // 202: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	178, // 203: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	179, // 204: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	180, // 205: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	181, // 206: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	182, // 207: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	183, // 208: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	184, // 209: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	185, // 210: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	186, // 211: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 212: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 213: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 214: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 215: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 216: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	17,  // 217: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	187, // 218: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	188, // 219: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	189, // 220: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	190, // 221: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	19,  // 222: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 223: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 224: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 225: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	191, // 226: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 227: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	192, // 228: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	193, // 229: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	194, // 230: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	195, // 231: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	196, // 232: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	197, // 233: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	198, // 234: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	199, // 235: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	200, // 236: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	201, // 237: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	202, // 238: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	203, // 239: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	204, // 240: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	205, // 241: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 242: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	206, // 243: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 244: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 245: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 246: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 247: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 248: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 249: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 250: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	54,  // 251: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	57,  // 252: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	61,  // 253: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	70,  // 254: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	72,  // 255: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	74,  // 256: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	76,  // 257: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	78,  // 258: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	80,  // 259: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	207, // 260: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	208, // 261: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	209, // 262: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	210, // 263: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	211, // 264: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	212, // 265: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	213, // 266: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	214, // 267: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	215, // 268: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	216, // 269: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	217, // 270: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	218, // 271: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	219, // 272: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	220, // 273: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	221, // 274: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	222, // 275: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	223, // 276: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	224, // 277: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	225, // 278: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	226, // 279: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	227, // 280: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	228, // 281: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	229, // 282: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	230, // 283: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	231, // 284: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	232, // 285: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	233, // 286: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	234, // 287: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	235, // 288: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	236, // 289: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	237, // 290: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	238, // 291: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	239, // 292: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	240, // 293: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	241, // 294: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	242, // 295: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	243, // 296: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	244, // 297: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	245, // 298: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	246, // 299: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	247, // 300: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	248, // 301: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	249, // 302: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	250, // 303: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	251, // 304: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	252, // 305: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	253, // 306: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	254, // 307: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	255, // 308: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	256, // 309: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	257, // 310: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	258, // 311: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	259, // 312: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	260, // 313: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	261, // 314: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	262, // 315: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	263, // 316: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	264, // 317: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	265, // 318: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	266, // 319: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	267, // 320: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	268, // 321: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	269, // 322: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	212, // [212:323] is the sub-list for method output_type
+	101, // [101:212] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -9545,6 +8598,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_audit_proto_init()
 	file_v1_batches_proto_init()
 	file_v1_job_proto_init()
+	file_v1_job_list_proto_init()
 	file_v1_journal_proto_init()
 	file_v1_monitor_proto_init()
 	file_v1_namespaces_proto_init()
@@ -9558,7 +8612,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_webhooks_proto_init()
 	file_v1_workflows_proto_init()
 	file_v1_schedules_proto_init()
-	file_v1_fanfold_proto_msgTypes[34].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[33].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),
 		(*ReadValueRequest_Result)(nil),
 		(*ReadValueRequest_Step)(nil),
@@ -9566,7 +8620,7 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Graph)(nil),
 		(*ReadValueRequest_Journal)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[44].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[43].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
@@ -9577,7 +8631,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   97,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
