@@ -22,9 +22,26 @@ var _ = declare("StartBulk", policy{roles: authz.Operate, scope: authz.Namespace
 // bulkTarget makes a token that is scoped to queues name one of them in the filter.
 func bulkTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Target {
 	at := creationTarget(s, a, msg)
-	queue := msg.(*apiv1.StartBulkRequest).GetOperation().GetFilter().GetQueue()
-	at.Queues = []string{cmp.Or(queue, anyQueue)}
+	at.Queues = []string{bulkQueue(msg.(*apiv1.StartBulkRequest))}
 	return at
+}
+
+func bulkQueue(q *apiv1.StartBulkRequest) string {
+	return cmp.Or(q.GetOperation().GetFilter().GetQueue(), anyQueue)
+}
+
+// stoppedQueues lets a token stop only the bulk operations that it could have started.
+func stoppedQueues(e *affectedQueues, msg proto.Message) {
+	id, _ := convert.ParseJobID(msg.(*apiv1.StopRedriveRequest).GetId()) // the handler reports that
+	list, err := bulk.List(e.view(), e.namespace)
+	if err != nil {
+		e.addAny()
+	}
+	for _, status := range list {
+		if status.GetId() == id.String() {
+			e.queues = append(e.queues, bulkQueue(status.GetRequest()))
+		}
+	}
 }
 
 func (s *server) requireBulk() error {

@@ -132,7 +132,7 @@ func redriveID(text string) (fsm.JobID, error) {
 	return convert.ParseJobID(text)
 }
 
-var _ = declare("StopRedrive", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+var _ = declare("StopRedrive", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: stoppedQueues})
 
 func (s *server) StopRedrive(
 	ctx context.Context, req *connect.Request[apiv1.StopRedriveRequest],

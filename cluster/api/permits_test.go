@@ -124,7 +124,7 @@ var calls = map[string]struct {
 	"ListDead":           {"read submit operate", authz.CodeForbidden, 0},
 	"ListDeadGroups":     {"read submit operate", authz.CodeForbidden, 0},
 	"StartRedrive":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
-	"StopRedrive":        {"operate", codeNotFound, audited | noQueueEffect},
+	"StopRedrive":        {"operate", codeNotFound, audited},
 	"ListRedrives":       {"read submit operate", authz.CodeForbidden, 0},
 	"StartBulk":          {"operate", authz.CodeForbidden, audited},
 	"PreviewBulk":        {"read submit operate", authz.CodeForbidden, 0},

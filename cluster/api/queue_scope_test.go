@@ -74,7 +74,10 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 		}
 		create := &apiv1.CreateBatchRequest{Id: batch, OnComplete: &apiv1.BatchCallback{Graph: graph}}
 		limit := &apiv1.Limit{Scope: "QUEUE", Name: queue, Kind: "CONCURRENCY", N: 1}
-		for _, q := range []proto.Message{schedule(graph), source(graph), create} {
+		resume := &apiv1.StartBulkRequest{
+			Id: batch, Operation: &apiv1.BulkOperation{Action: "RESUME", Filter: &apiv1.ListJobsRequest{Queue: queue}},
+		}
+		for _, q := range []proto.Message{schedule(graph), source(graph), create, resume} {
 			if code := callCode(t, root, methodOf(q), q); code != "" {
 				t.Fatalf("%s: %s", methodOf(q), code)
 			}
@@ -117,7 +120,7 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			&apiv1.ResumeQueueRequest{Name: name}, &apiv1.DrainQueueRequest{Name: name},
 			&apiv1.UndrainQueueRequest{Name: name}, &apiv1.PurgeQueueRequest{Name: name},
 			&apiv1.DeleteQueueRequest{Name: name},
-			&apiv1.StartBulkRequest{Operation: &apiv1.BulkOperation{Filter: &apiv1.ListJobsRequest{Queue: queue}}},
+			resume, &apiv1.StopRedriveRequest{Id: resume.GetId()},
 		)
 		for _, q := range requests {
 			covered = append(covered, methodOf(q))

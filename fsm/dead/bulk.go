@@ -182,7 +182,9 @@ func (s bulkStep) process(j *job.Job, selected *fsmpb.BulkJob) (waitsFor string)
 	if waitsFor != "" {
 		return waitsFor
 	}
-	switch r := s.apply(selected).Refusal; {
+	a := s.apply(selected)
+	switch r := a.Refusal; {
+	case r == nil && a.Count == 0 && s.start.Bulk.Action == fsmpb.Bulk_RETRY_NOW: // it had no effect
 	case r == nil:
 		s.done++
 	case r.Code == refusal.CodeOverloaded:

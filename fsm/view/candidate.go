@@ -3,8 +3,10 @@ package view
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -91,9 +93,7 @@ func (c Candidate) stepHasError(i uint32, test func(*fsmpb.Error) bool) (found b
 	s := &c.z.shape(c.j).graph.Steps[i]
 	has := func(ref record.TaskRef, tk *job.Task) bool {
 		inBackoff := tk.State == record.TaskRetry
-		// A function starts its attempts over with each step, whose errors are then in the past.
-		failing := tk.Attempts > 0 && tk.State != record.TaskSuccess && tk.State != record.TaskWaiting
-		if !inBackoff && !failing && (!s.Function() || c.z.v.holdOf(c.j, i) == nil) {
+		if !inBackoff && !failing(tk) && (!s.Function() || !c.stuck(dag.StepID(i))) {
 			return false
 		}
 		e := c.z.v.currentError(c.j, s, ref)
@@ -108,6 +108,30 @@ func (c Candidate) stepHasError(i uint32, test func(*fsmpb.Error) bool) (found b
 		return !found
 	})
 	return found
+}
+
+// failing reports whether a task has failed, and not succeeded since. A snooze is no attempt, and a
+// function starts its attempts over with each step.
+func failing(tk *job.Task) bool {
+	return tk.Attempts > 0 && tk.State != record.TaskSuccess && tk.State != record.TaskWaiting
+}
+
+// stuck reports whether a function is held, or keeps failing.
+func (c Candidate) stuck(function dag.StepID) bool {
+	return failing(&c.j.Steps[function].Task) || c.z.v.holdOf(c.j, uint32(function)) != nil
+}
+
+// LeftToParent reports whether a failed child job cannot be retried alone, while its top-level job
+// has been at work since an elapsed time, or has succeeded. That job has dealt with the failure.
+func (c Candidate) LeftToParent(sinceMS int64) bool {
+	if !c.j.Derived() {
+		return false
+	}
+	family := c.z.v.Ancestry()
+	j := family.Job(c.ID)
+	top := manage.TopLevel(family, j)
+	handled := !top.State.Ended() || top.State == record.JobSuccess || top.FinishedMS > sinceMS
+	return handled && manage.MayRetryChild(family, j) != nil
 }
 
 // Above returns the job that this one is an attached child or the compensation of.
@@ -136,10 +160,11 @@ func (c Candidate) FamilyActive() bool {
 // Rewind returns the cut for a rewind to an entry, or why that would be rejected. It returns neither
 // for a job without a durable function, or one that is running and not stuck.
 func (c Candidate) Rewind(from string) (cut *fsmpb.JournalCut, rejection string) {
-	if len(c.z.shape(c.j).graph.FunctionSteps()) == 0 {
+	functions := c.z.shape(c.j).graph.FunctionSteps()
+	if len(functions) == 0 {
 		return nil, ""
 	}
-	if !c.j.State.Ended() && !c.HasError(0, func(string) bool { return true }) {
+	if !c.j.State.Ended() && !slices.ContainsFunc(functions, c.stuck) {
 		return nil, ""
 	}
 	cut, err := c.z.v.JournalCut(c.ID, from)

@@ -208,6 +208,55 @@ func TestBulk_RewindsEachJobToItsOwnEntry(t *testing.T) {
 	})
 }
 
+func TestBulk_RewindsNoJobThatOnlySnoozes(t *testing.T) {
+	run(t, 1, func(t *testing.T, s *site) {
+		var labels [2]atomic.Int32
+		order := durable.Define("order", func(ctx context.Context, n int) (int, error) {
+			_, _ = durable.Step(ctx, "label", func(context.Context) (int32, error) { return labels[n].Add(1), nil })
+			return durable.Step(ctx, "ship", func(context.Context) (int, error) {
+				return 0, []error{sdk.Snooze(time.Hour), errors.New("bad label")}[n]
+			})
+		})
+		s.StartWorker(sdk.WorkerConfig{}, order)
+		for n := range labels {
+			must(order.Submit(t.Context(), s.Client(), n, hourly))
+		}
+		time.Sleep(time.Second)
+		s.apply(&apiv1.BulkOperation{Action: "REWIND", All: true, From: "label"}, 1, 0)
+		if labels[0].Load() != 1 || labels[1].Load() != 2 {
+			t.Errorf("the healthy job has %d labels, and the failing one %d", labels[0].Load(), labels[1].Load())
+		}
+	})
+}
+
+func TestBulk_LeavesAChildToItsParentInAnEarlierBatch(t *testing.T) {
+	run(t, 1, func(t *testing.T, s *site) {
+		var repaired atomic.Bool
+		charge := sdk.NewTask("charge", func(_ context.Context, declined bool) (int, error) {
+			if declined || !repaired.Load() {
+				return 0, sdk.Permanent(errors.New("not charged"))
+			}
+			return 1, nil
+		})
+		order := durable.Define("order", func(ctx context.Context, _ int) (int, error) {
+			_, _ = durable.Call(ctx, charge, true)
+			return durable.Call(ctx, charge, false)
+		})
+		s.StartWorker(sdk.WorkerConfig{}, order, charge)
+		for n := range 3 {
+			must(order.Submit(t.Context(), s.Client(), n))
+			time.Sleep(time.Second)
+		}
+		repaired.Store(true)
+		status := s.await(s.start(&apiv1.StartBulkRequest{Operation: op("RETRY", nil), Jobs: 1, PeriodMs: 1000}))
+		if status.GetDone() != 3 || status.GetRejected() != 0 {
+			t.Error(status)
+		}
+		s.apply(op("RETRY", nil), 0, 0)
+		s.wantJobs("SUCCESS", 6)
+	})
+}
+
 func TestErrorGroups_NameMessagesThatSelectTheirJobs(t *testing.T) {
 	run(t, 1, func(t *testing.T, s *site) {
 		post := sdk.NewTask("post", func(_ context.Context, n int) (int, error) {

@@ -80,6 +80,8 @@ func checkFilter(namespace string, f *apiv1.ListJobsRequest) error {
 		return invalid("the filter has a field that this node does not know: upgrade the nodes first")
 	case f.GetNamespace() != "" && f.GetNamespace() != namespace:
 		return invalid("the filter names another namespace than the request")
+	case f.GetText() != "" && strings.TrimSpace(f.GetText()) == "":
+		return invalid("the search text is blank, which would select nearly every job")
 	case f.GetPageSize() != 0 || f.GetPageToken() != "":
 		return invalid("a bulk operation affects all matching jobs, so its filter takes no page_size or page_token")
 	}
@@ -171,6 +173,9 @@ func (s *Selection) choose(c fsm.Candidate) *fsmpb.BulkJob {
 	}
 	selected := c.Selected(s.query.IdleStep(c.Summary()))
 	switch {
+	case s.Action == fsmpb.Bulk_RETRY && c.LeftToParent(s.cutoffMS):
+		// An earlier batch may have retried its parent. A rejection would advise doing the work again.
+		return nil
 	case s.Action == fsmpb.Bulk_REWIND:
 		selected.From, selected.Rejection = c.Rewind(s.from)
 		if selected.From == nil && selected.Rejection == "" {

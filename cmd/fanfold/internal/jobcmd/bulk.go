@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -42,11 +43,12 @@ var bulkActions = []bulkAction{
 	},
 	{
 		name: "retry", short: "Retry all matching jobs that have failed", done: "retried",
-		appliesTo: "failed jobs, or with --state CANCELED to canceled ones", example: "--error 'status 401'",
+		appliesTo: "failed jobs that no parent has dealt with, or with --state CANCELED to canceled ones",
+		example:   "--error 'status 401'",
 	},
 	{
 		name: "rewind", short: "Run all matching durable functions again from a journal entry", done: "rewound",
-		appliesTo: "durable functions that have failed, are held or retry a step",
+		appliesTo: "durable functions that have failed, are held or retry a failed step",
 		example:   "--workflow order --from ship",
 	},
 	{
@@ -55,7 +57,7 @@ var bulkActions = []bulkAction{
 	},
 	{
 		name: "resume", short: "Resume all matching jobs", done: "resumed",
-		appliesTo: "paused jobs", example: "--workflow order",
+		appliesTo: "paused jobs, whoever has paused them", example: "--workflow order",
 	},
 	{
 		name: "delete", short: "Permanently delete all matching jobs that have finished", done: "deleted",
@@ -115,6 +117,11 @@ func bulkActionCmd(a *cli.App, action bulkAction) *cobra.Command {
 	flags := cmd.Flags()
 	cli.NamespaceFlag(cmd, &r.request.Namespace)
 	r.filter.add(flags)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "string" && f.Name != "namespace" {
+			f.Value = singleValue{f.Value}
+		}
+	})
 	flags.BoolVar(&op.All, "all", false, "select all jobs in the namespace")
 	cli.DryRunFlag(cmd, &r.dryRun, "changed")
 	flags.BoolVar(&r.detach, "detach", false, "do not wait for the operation to finish")
@@ -124,6 +131,16 @@ func bulkActionCmd(a *cli.App, action bulkAction) *cobra.Command {
 		rewindFlags(cmd, &op.From, &op.Resend)
 	}
 	return cmd
+}
+
+// singleValue is a flag that rejects a second value, which would silently replace the first.
+type singleValue struct{ pflag.Value }
+
+func (v singleValue) Set(text string) error {
+	if old := v.String(); old != "" && old != text {
+		return errors.New("it takes one value: run the command once for each")
+	}
+	return v.Value.Set(text)
 }
 
 func (r *bulkRun) parse(cmd *cobra.Command) (err error) {
@@ -142,6 +159,8 @@ func (r *bulkRun) parse(cmd *cobra.Command) (err error) {
 	switch op := r.request.Operation; {
 	case cmd.Flags().Changed("delayed") && !op.Filter.Scheduled:
 		return exit.Usagef("--delayed=false does not exclude delayed jobs: select the others with --state")
+	case r.filter.until != "" && op.Filter.Time.UntilMs == 0:
+		return exit.Usagef("--until must be after the start of 1970")
 	case op.All != (proto.Size(op.Filter) == 0):
 		return exit.Usagef("%s takes either filter flags, or --all for every job of the namespace", cmd.CommandPath())
 	case len(op.Filter.Where) < len(r.filter.where):

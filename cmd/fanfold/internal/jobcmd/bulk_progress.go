@@ -33,7 +33,8 @@ func (r *bulkRun) follow(ctx context.Context) error {
 		return exit.With(exit.Conflict, "",
 			fmt.Errorf("%d jobs were rejected; the last: %s", status.GetRejected(), status.GetLastRejection()))
 	case status.GetDone() < r.request.Expected:
-		r.app.Note("%d others no longer matched when their turn came", r.request.Expected-status.GetDone())
+		r.app.Note("%d others were left as they are: at their turn, they no longer matched or it had no effect",
+			r.request.Expected-status.GetDone())
 	}
 	return nil
 }

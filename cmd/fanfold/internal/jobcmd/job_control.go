@@ -64,7 +64,7 @@ func jobStartCmd(a *cli.App) *cobra.Command {
 }
 
 func jobRetryNowCmd(a *cli.App) *cobra.Command {
-	cmd := onJob(a, "retry-now ID", "End the backoff or the isolation of a job's waiting tasks",
+	cmd := onJob(a, "retry-now ID", "End the backoff, isolation or reported rate limit of a job's tasks",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryNow,
 				&apiv1.RetryNowRequest{Id: id, Namespace: namespace})
