@@ -86,26 +86,25 @@ var _ = declare("PreviewBulk", policy{roles: authz.Read, scope: authz.Namespace}
 func (s *server) PreviewBulk(
 	ctx context.Context, req *connect.Request[apiv1.PreviewBulkRequest],
 ) (*connect.Response[apiv1.PreviewBulkResponse], error) {
-	// During an upgrade this node rejects the call itself, because the leader may not know it.
-	upgrading := s.host.Machine().Version() < fsm.VersionBulk
-	return serveRead(ctx, s, req, upgrading, apiv1connect.FanfoldClient.PreviewBulk,
-		func(v *fsm.View, q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
-			ns, err := convert.ParseNamespace(q.GetNamespace())
-			if err = cmp.Or(err, s.requireBulk()); err != nil {
-				return nil, err
-			}
-			var after fsm.JobID
-			if token := q.GetPageToken(); token != "" {
-				if after, err = fsm.ParseJobID(token); err != nil {
-					return nil, convert.Invalid("invalid page_token: use the token from the previous response")
-				}
-			}
-			selection, err := bulk.Parse(s.host.Machine(), ns, q.GetOperation())
-			if err != nil {
-				return nil, err
-			}
-			return selection.Preview(v, after)
-		})
+	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewBulk, s.previewBulk)
+}
+
+func (s *server) previewBulk(v *fsm.View, q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err = cmp.Or(err, s.requireBulk()); err != nil {
+		return nil, err
+	}
+	var after fsm.JobID
+	if token := q.GetPageToken(); token != "" {
+		if after, err = fsm.ParseJobID(token); err != nil {
+			return nil, convert.Invalid("invalid page_token: use the token from the previous response")
+		}
+	}
+	selection, err := bulk.Parse(s.host.Machine(), ns, q.GetOperation())
+	if err != nil {
+		return nil, err
+	}
+	return selection.Preview(v, after)
 }
 
 var _ = declare("ListBulks", policy{roles: authz.Read, scope: authz.Namespace})
