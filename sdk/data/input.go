@@ -15,6 +15,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
 )
 
 // stamp identifies the version of an input file that a job was planned with.
@@ -27,6 +28,9 @@ type stamp struct {
 	Sample uint32 `json:"sample,omitempty"`
 	// Hash is the contentHash of a local file, if Source.Listed has computed it.
 	Hash string `json:"hash,omitempty"`
+	// Identity is set with Sample if the file is named like the part of an export. The next export's
+	// part often has the same sample and more rows, and must not pass for growth.
+	Identity string `json:"identity,omitempty"`
 }
 
 func stampOf(e Entry) *stamp {
@@ -140,7 +144,8 @@ func (in *input) verify() error {
 	}
 	s := in.stamp
 	same := s.same(now.Size, now.Changed) && s.ETag == now.ETag
-	if s.Sample != 0 && (same || now.Size > s.Size) {
+	grown := now.Size > s.Size && (s.Identity == "" || s.Identity == export.Identity(in.local))
+	if s.Sample != 0 && (same || grown) {
 		same = s.Sample == sampleOf(in.local, s.Size)
 	}
 	if !same {

@@ -10,10 +10,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
 )
 
 // Listed returns a copy of the source that stands for the files that match its patterns now, on
@@ -108,6 +110,52 @@ func (in *Input) list(ctx context.Context) (l listing, err error) {
 		}
 		return l, nil
 	}
+	return in.listConsistently(ctx)
+}
+
+// listConsistently lists the files so that all parts are of complete exports. A listing takes time,
+// in which an export may begin or end. So it looks for markers between two listings, whose parts
+// must be the same. From then on, the stamps detect a replaced file.
+func (in *Input) listConsistently(ctx context.Context) (listing, error) {
+	const attempts = 5
+	l, err := in.listOnce(ctx)
+	before := l.parts()
+	if err != nil || len(before) == 0 {
+		return l, err
+	}
+	for range attempts {
+		if err := checkMarkers(ctx, before); err != nil {
+			return listing{}, err
+		}
+		l, err = in.listOnce(ctx)
+		after := l.parts()
+		if err != nil || slices.EqualFunc(before, after, listedFile.isSame) {
+			return l, err
+		}
+		before = after
+	}
+	return listing{}, fmt.Errorf("the part files of %s keep changing while they are listed", in.Pattern)
+}
+
+func isPart(path string) bool { return markerOf(filepath.ToSlash(path)) != "" }
+
+// parts returns the files that are named like those of an export.
+func (l listing) parts() (parts []listedFile) {
+	for _, f := range l.Files {
+		if isPart(string(f.Name)) {
+			parts = append(parts, f)
+		}
+	}
+	return parts
+}
+
+// isSame reports whether a later listing has the same file, which may have grown.
+func (f listedFile) isSame(later listedFile) bool {
+	sameIdentity := f.Stamp.Identity != "" && f.Stamp.Identity == later.Stamp.Identity
+	return bytes.Equal(f.Name, later.Name) && (sameIdentity || *f.Stamp == *later.Stamp)
+}
+
+func (in *Input) listOnce(ctx context.Context) (l listing, _ error) {
 	found, ignored, err := FindAndCount(ctx, in.Pattern)
 	l.Ignored = ignored
 	for i, stamp := range stampsOf(*in, found) {
@@ -134,6 +182,9 @@ func stampsOf(in Input, files []Entry) []*stamp {
 		// If the file cannot be opened, the map task reports the error.
 		if file, err := os.Open(files[i].Name); err == nil {
 			stamps[i].Sample = sampleOf(file, files[i].Size)
+			if isPart(files[i].Name) {
+				stamps[i].Identity = export.Identity(file)
+			}
 			_ = file.Close()
 		}
 	}

@@ -1,28 +1,22 @@
 package data
 
 import (
-	"bufio"
-	"cmp"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
 )
 
 // successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
@@ -39,31 +33,57 @@ const parallelWrites = 4
 // part-00000.csv and so on. Each file is in key order, and the files of a [Sort] are in order too.
 // An empty table produces one file without rows. [Reduction.Written] does the same on the workers.
 //
-// Each file appears atomically, and _SUCCESS appears last. The files replace the directory's
-// existing partition files of this layout, so Write is idempotent, but concurrent writes of
-// different tables need different directories. The files belong to the caller and outlive the job.
+// The files replace the directory's existing partition files of this layout, and _SUCCESS appears
+// last. A [Source] gets the old rows, the new rows or an error, never a mixture. A local directory
+// keeps its old files until all new ones are written.
+//
+// Write is idempotent, but concurrent writes of different tables need different directories. The
+// files belong to the caller and outlive the job.
 func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([]File, error) {
 	return newOutput[K, V](layout).writeAll(ctx, t.Stored, folder)
 }
 
+// writeAll runs the steps of addSteps in this process.
 func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File, error) {
-	parts, err := o.begin(ctx, t, absolute(folder))
+	in := exportInput{Table: t, Folder: absolute(folder)}
+	if o.directories != nil {
+		return o.writeAllDirectories(ctx, in)
+	}
+	staging, err := o.prepare(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	files := make([]File, len(parts))
+	defer func() { // no retry will publish them
+		for _, p := range staging {
+			_ = os.Remove(pathIn(p.Folder, p.Name))
+		}
+	}()
+	if in.Staged, err = inParallel(ctx, staging, o.write); err != nil {
+		return nil, err
+	}
+	parts, err := o.begin(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	files, err := inParallel(ctx, parts, o.write)
+	if err != nil {
+		return nil, err
+	}
+	return o.end(ctx, files, in.Folder)
+}
+
+// inParallel calls write for each part. After an error it still returns the results so far.
+func inParallel[P, R any](ctx context.Context, parts []P, write func(context.Context, P) (R, error)) ([]R, error) {
+	results := make([]R, len(parts))
 	all, writing := errgroup.WithContext(ctx)
 	all.SetLimit(parallelWrites)
 	for i := range parts {
 		all.Go(func() (err error) {
-			files[i], err = o.write(writing, parts[i])
+			results[i], err = write(writing, parts[i])
 			return err
 		})
 	}
-	if err := all.Wait(); err != nil {
-		return nil, err
-	}
-	return o.end(ctx, sdk.Pair[[]File, string]{First: files, Second: parts[0].Folder})
+	return results, all.Wait()
 }
 
 // Route is a [Source] with an output directory.
@@ -84,41 +104,85 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 	if err := layout.check(); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())
 	}
-	name, o := r.Name()+"."+string(layout), newOutput[K, Out](layout)
+	return r.exported(r.Name()+"."+string(layout), newOutput[K, Out](layout))
+}
+
+func (r *Reduction[In, K, V, Out]) exported(name string, o *output) *sdk.Workflow[Route[In], []File] {
 	return sdk.NewWorkflow(name, func(in sdk.Ref[Route[In]]) sdk.Ref[[]File] {
 		folder := sdk.Pick(in, func(r *Route[In]) *string { return &r.To })
 		table := sdk.Then(sdk.Pick(in, func(r *Route[In]) *Source[In] { return &r.From }), r.Workflow)
-		begin := sdk.NewTask(name+".begin", func(ctx context.Context, in sdk.Pair[Table[K, Out], string]) ([]partition, error) {
-			return o.begin(ctx, in.First.Stored, in.Second)
-		})
-		return o.addSteps(name, sdk.Then(sdk.Zip(table, folder), begin, sdk.StepName("begin")), folder)
+		return o.addSteps(name, recast[Stored](table), folder)
 	}, withRetry(r.options)...)
 }
 
-// addSteps adds the "write" and "end" steps to the workflow with the given name.
+// addSteps adds an export to the workflow with the given name:
+//
+//	prepare -> stage (each) -> begin -> write (each) -> end
+//
+// The first two steps write the files under hidden names, and "write" then only renames them.
+// Renaming them in "end" would be simpler, but a worker of release 0.5 would not do it. This way
+// the staged files are a cache, and such a worker can run any step: it writes the file again.
+// The first two steps use the tasks of the next two, since it has no others.
 //
 //go:noinline
-func (o *output) addSteps(name string, parts sdk.Ref[[]partition], folder sdk.Ref[string]) sdk.Ref[[]File] {
-	files := sdk.Each(parts, sdk.NewTask(name+".write", o.write), sdk.StepName("write"))
-	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
-		machine := machineOf(in.Second)
-		for i := range in.First {
-			in.First[i].Machine = machine
+func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[string]) sdk.Ref[[]File] {
+	what := sdk.Into(table, func(in *exportInput) *Stored { return &in.Table })
+	where := sdk.Into(folder, func(in *exportInput) *string { return &in.Folder })
+	if o.directories != nil {
+		return o.addDirectorySteps(name, sdk.Join(what, where), folder)
+	}
+	begin := sdk.NewTask(name+".begin", func(ctx context.Context, in exportInput) ([]partition, error) {
+		if in.Prepare {
+			return o.prepare(ctx, in)
 		}
-		return o.end(ctx, in)
+		return o.begin(ctx, in)
 	})
+	write := sdk.NewTask(name+".write", o.write)
+	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
+		return o.end(ctx, onThisMachine(in.First, in.Second), in.Second)
+	})
+	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
+	parts := sdk.Then(sdk.Join(what, where, prepare), begin, sdk.StepName("prepare"))
+	files := sdk.Each(parts, write, sdk.StepName("stage"))
+	staged := sdk.Into(files, func(in *exportInput) *[]File { return &in.Staged })
+	parts = sdk.Then(sdk.Join(what, where, staged), begin, sdk.StepName("begin"))
+	files = sdk.Each(parts, write, sdk.StepName("write"))
 	return sdk.Then(sdk.Zip(files, folder), end, sdk.StepName("end"))
 }
 
-// output exports a table to files in three steps: begin, write for each partition, and end.
+// onThisMachine sets File.Machine.
+func onThisMachine(files []File, folder string) []File {
+	machine := machineOf(folder)
+	for i := range files {
+		files[i].Machine = machine
+	}
+	return files
+}
+
+// output exports a table to files. Its methods are the tasks of addSteps.
 type output struct {
 	layout       Layout
-	row          reflect.Type // Row[K, V]
+	row          reflect.Type // Row[K, V], or Row[NoKey, V] if plain is set
 	keys, values *untypedCodec
+	plain        bool            // the keys are not written
+	directories  *export.Columns // nil if all files are in the destination itself
 }
 
 func newOutput[K comparable, V any](layout Layout) *output {
-	return &output{layout, reflect.TypeFor[Row[K, V]](), keyCodec[K]().untyped, valueCodec[V]().untyped}
+	return &output{
+		layout: layout,
+		row:    reflect.TypeFor[Row[K, V]](),
+		keys:   keyCodec[K]().untyped,
+		values: valueCodec[V]().untyped,
+	}
+}
+
+// exportInput is the input of the steps "prepare" and "begin". For release 0.5 it is an sdk.Pair.
+type exportInput struct {
+	Table   Stored `json:"first"`
+	Folder  string `json:"second"`
+	Prepare bool   `json:"prepare,omitempty" fanfold:"shapeless"`
+	Staged  []File `json:"staged,omitempty" fanfold:"shapeless"` // by partition
 }
 
 // partition is the input of a task that writes a file.
@@ -132,202 +196,127 @@ type partition struct {
 	Skipped recordCounts `json:"skipped,omitzero"` // set for the copy of the bad records
 	// Lines is set for the table of a streaming job.
 	Lines bool `json:"lines,omitempty"`
+	// Staged is the file under its hidden name, if the step "stage" has written it.
+	Staged *File `json:"staged,omitempty" fanfold:"shapeless"`
+}
+
+func (p *partition) table() *Stored {
+	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}
 }
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
 
-// begin validates the destination, removes its success marker, and lists the files to write.
-func (o *output) begin(ctx context.Context, t Stored, folder string) ([]partition, error) {
-	if folder == "" {
-		return nil, sdk.Permanent(errors.New("no folder was given for the output"))
+// validate checks the arguments of an export, and opens its destination.
+func (o *output) validate(in exportInput) (destination, error) {
+	if in.Folder == "" {
+		return destination{}, sdk.Permanent(errors.New("no folder was given for the output"))
 	}
-	store, err := openStore(folder)
-	if err == nil && (t.ValueType != lineType || compressors[o.layout] == nil) {
+	d, err := o.open(in.Folder)
+	if err == nil && (in.Table.ValueType != lineType || compressors[o.layout] == nil) {
 		err = o.layout.check()
 	}
 	if err != nil {
-		return nil, invalidStore(err)
+		return d, invalidStore(err)
 	}
-	if err := t.checkOutput(ctx, folder, o.layout); err != nil {
-		return nil, err
-	}
+	return d, nil
+}
+
+// partitions lists the files to write.
+func (o *output) partitions(in exportInput) []partition {
+	t := in.Table
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
 		parts[i] = partition{
 			Store:   t.Store,
 			Parts:   t.Parts[i:min(i+1, len(t.Parts))],
 			Ordered: t.Ordered,
-			Folder:  folder,
-			Name:    fmt.Sprintf("part-%05d.%s", i, o.layout),
+			Folder:  in.Folder,
+			Name:    export.Part(i, "."+string(o.layout)),
 			Lines:   t.ValueType == lineType,
 		}
 	}
 	if t.Skipped > 0 {
 		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
-		parts = append(parts, partition{Store: t.Store, Folder: folder, Name: skippedName, Skipped: skipped})
+		parts = append(parts, partition{Store: t.Store, Folder: in.Folder, Name: skippedName, Skipped: skipped})
 	}
-	return parts, cmp.Or(store.Remove(ctx, successMarker), store.Remove(ctx, skippedName))
+	return parts
 }
 
-func (o *output) write(ctx context.Context, p partition) (File, error) {
-	store, err := openStore(p.Folder)
+// start validates an export and removes _SUCCESS. Both "prepare" and "begin" do that, because the
+// graphs of release 0.5 have only the second.
+func (o *output) start(ctx context.Context, in exportInput) (destination, error) {
+	d, err := o.validate(in)
 	if err != nil {
-		return File{}, err
+		return d, err
 	}
-	path := pathIn(p.Folder, p.Name)
-	file, err := createDurable(ctx, store, p.Name)
-	if err != nil {
-		return File{}, fmt.Errorf("write %s: %w", path, err)
+	if err := in.Table.checkOutput(ctx, d, ""); err != nil {
+		return d, err
 	}
-	defer file.Abort()
-	if p.Skipped.Skipped > 0 {
-		return copySkipped(ctx, p, file)
-	}
-	counted := &countedWriter{ctx: ctx, to: file}
-	if p.Lines && (o.layout == AsLines || compressors[o.layout] != nil) { // nothing needs decoding
-		if err = o.writeLines(ctx, p, counted); err == nil {
-			err = file.Commit(true)
-		}
-		if err != nil {
-			return File{}, fmt.Errorf("write %s: %w", path, err)
-		}
-		return newFile(path, counted.size), nil
-	}
-	to := bufio.NewWriterSize(counted, 256<<10)
-	row := reflect.New(o.row).Elem()
-	key, value := row.Field(0).Addr().UnsafePointer(), row.Field(1).Addr().UnsafePointer()
-	rows, err := rowWriter(to, o.layout, o.row)
-	if err != nil {
-		return File{}, sdk.Permanent(fmt.Errorf("write %s: %w", path, err))
-	}
-	keys, values := o.keys, o.values
-	if o.layout.hasCells() { // their writers keep nothing of a row
-		keys, values = keys.borrowing(), values.borrowing()
-	}
-	t := Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}
-	for c, err := range t.records(ctx, adapterOf(o.keys, o.values)) {
-		if err == nil {
-			err = cmp.Or(keys.read(c.Key, key), values.read(c.Value, value))
-		}
-		if err != nil {
-			return File{}, t.unreadable(err)
-		}
-		if err := rows.Write(row); counted.err != nil {
-			break
-		} else if err != nil {
-			return File{}, sdk.Permanent(fmt.Errorf("write %s: the row of key %.100q: %w", path, fmt.Sprint(row.Field(0).Interface()), err))
-		}
-	}
-	if err = cmp.Or(rows.Close(), to.Flush()); err == nil {
-		err = file.Commit(true)
-	}
-	if err != nil {
-		return File{}, fmt.Errorf("write %s: %w", path, err)
-	}
-	return newFile(path, counted.size), nil
+	return d, d.store.Remove(ctx, successMarker)
 }
 
-// compressors has the compressed layouts of a streaming job's table.
-var compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
-	AsLines + ".gz": func(to io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(to), nil },
-	AsLines + ".zst": func(to io.Writer) (io.WriteCloser, error) {
-		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))
-	},
+// prepare lists the files to stage.
+func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, error) {
+	d, err := o.start(ctx, in)
+	if err != nil || !d.stages() {
+		return []partition{}, err
+	}
+	parts := slices.DeleteFunc(o.partitions(in), func(p partition) bool { return p.Name == skippedName })
+	for i := range parts {
+		parts[i].Name = export.Staged(parts[i].Name)
+	}
+	return parts, nil
 }
 
-// replaces returns a regular expression for the extensions of the part files that an export in this
-// layout replaces or deletes.
-func (l Layout) replaces() string {
-	if compressors[l] != nil {
-		return `\.txt(\.gz|\.zst)?`
-	}
-	return regexp.QuoteMeta("." + string(l))
-}
-
-// writeLines writes a partition of a streaming job.
-func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
-	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
-	if o.layout == AsLines {
-		return lines.Print(ctx, to, AsLines, -1)
-	}
-	compressed, err := compressors[o.layout](to)
-	if err != nil {
-		return err
-	}
-	return errors.Join(lines.Print(ctx, compressed, AsLines, -1), compressed.Close())
-}
-
-func copySkipped(ctx context.Context, p partition, to Writer) (File, error) {
-	file := newFile(pathIn(p.Folder, p.Name), 0)
-	file.Skipped = p.Skipped.Skipped
-	store, err := openStore(p.Store)
-	if err == nil {
-		file.Size, err = copyFrom(ctx, to, store, p.Skipped.File)
-	}
-	if err != nil {
-		return File{}, fmt.Errorf("write %s: %w", file.Path, err)
-	}
-	return file, to.Commit(true)
-}
-
-// countedWriter counts the bytes written and fails once ctx is done. It records the error, so that
-// a failure of the store can be told from a row that cannot be encoded.
-type countedWriter struct {
-	ctx  context.Context
-	to   Writer
-	size int64
-	err  error
-}
-
-func (w *countedWriter) Write(b []byte) (n int, _ error) {
-	if w.err = context.Cause(w.ctx); w.err == nil {
-		n, w.err = w.to.Write(b)
-	}
-	w.size += int64(n)
-	return n, w.err
-}
-
-// end verifies that all files exist, deletes those left by an earlier table or a killed attempt,
-// and writes the success marker.
-func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
-	files, folder := in.First, in.Second
-	store, err := openStore(folder)
+// begin lists the files to publish.
+func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error) {
+	d, err := o.start(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	missing := map[string]int64{}
-	for _, f := range files {
-		missing[f.Path] = f.Size
-	}
-	part := `part-\d{5}` + o.layout.replaces()
-	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(storefiles.TempPrefix) + part + `-\d+)$`)
-	for _, prefix := range []string{"part-", storefiles.TempPrefix, skippedName} {
-		for e, err := range store.List(ctx, prefix) {
-			switch size, wanted := missing[pathIn(folder, e.Name)]; {
-			case err != nil:
-			case wanted && size == e.Size:
-				delete(missing, pathIn(folder, e.Name))
-			case !wanted && ours.MatchString(e.Name):
-				err = store.Remove(ctx, e.Name)
-			}
-			if err != nil {
-				return nil, err
-			}
+	parts := o.partitions(in)
+	for i := range min(len(parts), len(in.Staged)) {
+		if export.HiddenExtension(in.Staged[i].Path) != "" { // not so if release 0.5 has prepared
+			parts[i].Staged = &in.Staged[i]
 		}
 	}
-	if len(missing) > 0 {
-		return nil, fmt.Errorf("%d of %d files in %s are missing or changed: "+
-			"all workers have to share this folder, and no other job may write there", len(missing), len(files), folder)
+	// A worker of release 0.5 writes without marking.
+	if err := d.mark(ctx, parts[0].Name); err != nil {
+		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)
 	}
-	return files, write(ctx, store, successMarker, nil, true)
+	return parts, d.store.Remove(ctx, skippedName)
+}
+
+// write publishes a partition's staged file, or else writes the file.
+func (o *output) write(ctx context.Context, p partition) (File, error) {
+	d, err := o.open(p.Folder)
+	if err != nil {
+		return File{}, err
+	}
+	if p.Staged != nil {
+		// It is gone if an earlier attempt has published it, or if another export has ended since.
+		if err := d.publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
+			return newFile(pathIn(p.Folder, p.Name), p.Staged.Size), err
+		}
+	}
+	return o.writeFile(ctx, d, p, o.records(ctx, p))
+}
+
+func (o *output) end(ctx context.Context, files []File, folder string) ([]File, error) {
+	d, err := o.open(folder)
+	if err == nil {
+		err = d.complete(ctx, files)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return files, nil
 }
 
 // inputsFile protects a job's input from being overwritten by its output. Writing a table replaces
 // the part-NNNNN files in a directory, so the plan task lists in this file the directory and
 // extension of every input with such a name, as in /srv/orders/.csv.
 const inputsFile = "inputs"
-
-var partName = regexp.MustCompile(`^part-\d{5}(\..+)$`)
 
 // recordInputs writes inputsFile if any input, or the target of an input that is a link, is named
 // like an output file.
@@ -345,12 +334,8 @@ func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]pie
 			}
 		}
 		for _, name := range names {
-			dir, base := path.Split(filepath.ToSlash(name))
-			match := partName.FindStringSubmatch(base)
-			if match == nil {
-				continue
-			}
-			if note := dir + match[1]; !seen[note] {
+			dir, extension := export.SplitPart(filepath.ToSlash(name))
+			if note := dir + extension; extension != "" && !seen[note] {
 				seen[note], notes = true, append(notes, []byte(note))
 			}
 		}
@@ -365,8 +350,8 @@ func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]pie
 	return write(ctx, store, w.Dir+inputsFile, doc, true)
 }
 
-// checkOutput returns an error if writing the table to a directory would replace its input.
-func (t *Stored) checkOutput(ctx context.Context, folder string, layout Layout) error {
+// checkOutput returns an error if writing the table to the directories would replace its input.
+func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string) error {
 	if t.Dir == "" {
 		return nil
 	}
@@ -385,16 +370,21 @@ func (t *Stored) checkOutput(ctx context.Context, folder string, layout Layout) 
 	if err := json.NewDecoder(file).Decode(&notes); err != nil {
 		return fmt.Errorf("read %s: %w", t.Dir+inputsFile, err)
 	}
-	target, _ := os.Stat(folder)
-	replaced := regexp.MustCompile(`^` + layout.replaces() + `$`)
+	folders := make([]string, len(dirs))
+	targets := make([]fs.FileInfo, len(dirs))
+	for i, dir := range dirs {
+		folders[i] = pathIn(d.folder, dir)
+		targets[i], _ = os.Stat(folders[i])
+	}
 	for _, note := range notes {
 		dir, extension := path.Split(string(note))
-		dir = strings.TrimSuffix(dir, "/")
-		if !replaced.MatchString(extension) {
+		if !d.layout.replaces(extension) {
 			continue
 		}
-		if source, _ := os.Stat(dir); dir == strings.TrimSuffix(folder, "/") || os.SameFile(source, target) {
-			return sdk.Permanent(fmt.Errorf("the output would replace the job's input %s/part-*%s: "+
+		source, _ := os.Stat(dir)
+		isSource := func(target fs.FileInfo) bool { return os.SameFile(source, target) }
+		if slices.Contains(folders, dir) || slices.ContainsFunc(targets, isSource) {
+			return sdk.Permanent(fmt.Errorf("the output would replace the job's input %spart-*%s: "+
 				"write to another directory", dir, extension))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode/utf8"
 	"unsafe"
 )
 
@@ -41,6 +42,46 @@ func PartitionOf(path string) Partition {
 		p = append(slices.DeleteFunc(p, func(outer Directory) bool { return outer.Name == d.Name }), d)
 	}
 	return p
+}
+
+// maxNameBytes is the longest name that common file systems allow.
+const maxNameBytes = 255
+
+// AppendName appends the directory's name, which PartitionOf reads back.
+func (dir *Directory) AppendName(to []byte) ([]byte, error) {
+	start := len(to)
+	to = append(appendEscaped(to, dir.Name), '=')
+	if dir.Null {
+		to = append(to, hiveNull...)
+	} else {
+		to = appendEscaped(to, dir.Value)
+	}
+	if name := to[start:]; len(name) > maxNameBytes || !utf8.Valid(name) {
+		return to, fmt.Errorf("the directory name %.100q must be UTF-8 of at most %d bytes", name, maxNameBytes)
+	}
+	return to, nil
+}
+
+// appendEscaped percent-encodes all ASCII that could mean something in a path, a pattern or a URL.
+// Other characters stay, because Spark would decode their bytes one by one.
+func appendEscaped(to []byte, text string) []byte {
+	const hex = "0123456789ABCDEF"
+	for i := range len(text) {
+		c := text[i]
+		keep := c >= utf8.RuneSelf || c == '-' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+		switch {
+		case c == '.', c == '_': // at either end they can hide a name, or spell hiveNull
+			keep = i > 0 && i < len(text)-1
+		case i == 0 && strings.EqualFold(text, "null"): // DuckDB's null
+			keep = false
+		}
+		if keep {
+			to = append(to, c)
+		} else {
+			to = append(to, '%', hex[c>>4], hex[c&15])
+		}
+	}
+	return to
 }
 
 func unescape(text string) string {

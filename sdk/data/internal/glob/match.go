@@ -55,7 +55,10 @@ func SystemFile(pattern, path string) bool {
 // Hadoop, Spark and Hive write marker files with these names next to their output. Other names that
 // start with an underscore, such as __init__.py, are ordinary files.
 var (
-	markers        = []string{"_SUCCESS", "_temporary", "_metadata", "_common_metadata", "_spark_metadata", "_impala_insert_staging"}
+	markers = []string{
+		"_SUCCESS", "_temporary", "_metadata", "_common_metadata", "_spark_metadata", "_impala_insert_staging",
+		"_skipped.jsonl", // our own list of bad records
+	}
 	markerPrefixes = []string{"_committed_", "_started_", "__magic", "_tmp.", "_task_tmp."}
 )
 

@@ -1,0 +1,69 @@
+// Package export names the files and directories into which a table is written.
+//
+// An output directory has these files:
+//
+//	part-00007.csv             a partition
+//	.new-part-00007.csv-4711   its replacement, staged until all partitions are written
+//	.new-part-00000.csv-00     the marker: the parts with this extension are being replaced
+//
+// The last two look like the temporary files of a killed attempt. Every release therefore skips
+// them as input, and deletes them when it completes an export.
+package export
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
+)
+
+var (
+	tempPrefix = regexp.QuoteMeta(storefiles.TempPrefix)
+	partName   = regexp.MustCompile(`^part-\d{5}(\..+)$`)
+	// A staged file or a marker has a temporary name of its own while it is written.
+	hiddenName = regexp.MustCompile(`^(?:` + tempPrefix + `part-\d{5}(\.[^-]+)|` +
+		tempPrefix + tempPrefix + `part-\d{5}(\.[^-]+)-\d+)-\d+$`)
+)
+
+// Part returns the name of partition n. An extension includes its dot.
+func Part(n int, extension string) string { return fmt.Sprintf("part-%05d%s", n, extension) }
+
+// Marker returns the name of the marker. No random number is printed as 00.
+func Marker(extension string) string { return storefiles.TempPrefix + Part(0, extension) + "-00" }
+
+// Staged returns a new hidden name for a part, in the same directory.
+func Staged(part string) string {
+	dir, base := path.Split(part)
+	return fmt.Sprintf("%s%s%s-%d", dir, storefiles.TempPrefix, base, rand.Uint32())
+}
+
+// Published is the inverse of Staged. It returns other names unchanged.
+func Published(name string) string {
+	if HiddenExtension(name) == "" {
+		return name
+	}
+	dir, base := path.Split(name)
+	return dir + base[len(storefiles.TempPrefix):strings.LastIndexByte(base, '-')]
+}
+
+// SplitPart returns the directory, with its final slash, and the extension of a part. The extension
+// is empty for any other file.
+func SplitPart(name string) (dir, extension string) {
+	dir, base := path.Split(name)
+	if match := partName.FindStringSubmatch(base); match != nil {
+		return dir, match[1]
+	}
+	return dir, ""
+}
+
+// HiddenExtension returns the extension of the part that a staged file, a temporary file or a marker
+// belongs to. It is empty for any other file.
+func HiddenExtension(name string) string {
+	if match := hiddenName.FindStringSubmatch(path.Base(name)); match != nil {
+		return match[1] + match[2]
+	}
+	return ""
+}

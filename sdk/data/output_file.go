@@ -1,0 +1,155 @@
+package data
+
+import (
+	"bufio"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"reflect"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+)
+
+// records yields the rows of a partition.
+func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Cursor, error] {
+	return p.table().records(ctx, adapterOf(o.keys, o.values))
+}
+
+// writeFile writes the file p.Name atomically.
+func (o *output) writeFile(ctx context.Context, d destination, p partition,
+	records iter.Seq2[*spill.Cursor, error],
+) (_ File, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("write %s: %w", pathIn(p.Folder, export.Published(p.Name)), err)
+		}
+	}()
+	if err := d.mark(ctx, p.Name); err != nil {
+		return File{}, err
+	}
+	file, err := createDurable(ctx, d.store, p.Name)
+	if err != nil {
+		return File{}, err
+	}
+	defer file.Abort()
+	counted := &countedWriter{ctx: ctx, to: file}
+	switch {
+	case p.Skipped.Skipped > 0:
+		err = copySkipped(ctx, p, counted)
+	case p.Lines && (o.layout == AsLines || compressors[o.layout] != nil): // nothing needs decoding
+		err = o.writeLines(ctx, p, counted)
+	default:
+		err = o.encode(p, records, counted)
+	}
+	if err != nil {
+		return File{}, err
+	}
+	written := newFile(pathIn(p.Folder, p.Name), counted.size)
+	written.Skipped = p.Skipped.Skipped
+	return written, file.Commit(true)
+}
+
+// encode writes records in the output's layout.
+func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], counted *countedWriter) error {
+	to := bufio.NewWriterSize(counted, 256<<10)
+	row := reflect.New(o.row).Elem()
+	key, value := row.Field(0).Addr().UnsafePointer(), row.Field(1).Addr().UnsafePointer()
+	inFile := row
+	if o.directories != nil {
+		inFile = reflect.New(plainRow(o.directories.Rest)).Elem()
+	}
+	rows, err := rowWriter(to, o.layout, inFile.Type())
+	if err != nil {
+		return sdk.Permanent(err)
+	}
+	keys, values := o.keys, o.values
+	if o.layout.hasCells() { // their writers keep nothing of a row
+		keys, values = keys.borrowing(), values.borrowing()
+	}
+	n := 0
+	for c, err := range records {
+		n++
+		if err == nil && !o.plain {
+			err = keys.read(c.Key, key)
+		}
+		if err == nil {
+			err = values.read(c.Value, value)
+		}
+		if err != nil {
+			return p.table().unreadable(err)
+		}
+		if o.directories != nil {
+			o.directories.CopyRest(inFile.Field(1), row.Field(1))
+		}
+		switch err := rows.Write(inFile); {
+		case counted.err != nil:
+			return counted.err
+		case err != nil && o.plain:
+			return sdk.Permanent(fmt.Errorf("row %d: %w", n, err))
+		case err != nil:
+			return sdk.Permanent(fmt.Errorf("the row of key %.100q: %w", fmt.Sprint(row.Field(0).Interface()), err))
+		}
+	}
+	return cmp.Or(rows.Close(), to.Flush())
+}
+
+// compressors has the compressed layouts of a streaming job's table.
+var compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
+	AsLines + ".gz": func(to io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(to), nil },
+	AsLines + ".zst": func(to io.Writer) (io.WriteCloser, error) {
+		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))
+	},
+}
+
+// replaces reports whether an export in this layout replaces or deletes the parts with an extension.
+func (l Layout) replaces(extension string) bool {
+	other := Layout(strings.TrimPrefix(extension, "."))
+	return other == l || compressors[l] != nil && (other == AsLines || compressors[other] != nil)
+}
+
+// writeLines writes a partition of a streaming job.
+func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
+	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
+	if o.layout == AsLines {
+		return lines.Print(ctx, to, AsLines, -1)
+	}
+	compressed, err := compressors[o.layout](to)
+	if err != nil {
+		return err
+	}
+	return errors.Join(lines.Print(ctx, compressed, AsLines, -1), compressed.Close())
+}
+
+func copySkipped(ctx context.Context, p partition, to io.Writer) error {
+	store, err := openStore(p.Store)
+	if err == nil {
+		_, err = copyFrom(ctx, to, store, p.Skipped.File)
+	}
+	return err
+}
+
+// countedWriter counts the bytes written and fails once ctx is done. It records the error, so that
+// a failure of the store can be told from a row that cannot be encoded.
+type countedWriter struct {
+	ctx  context.Context
+	to   Writer
+	size int64
+	err  error
+}
+
+func (w *countedWriter) Write(b []byte) (n int, _ error) {
+	if w.err = context.Cause(w.ctx); w.err == nil {
+		n, w.err = w.to.Write(b)
+	}
+	w.size += int64(n)
+	return n, w.err
+}

@@ -1,0 +1,220 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
+)
+
+// No store can replace several files at once. So an export puts a marker into a directory before it
+// changes a part there, and removes its markers only when all directories are complete. A source
+// fails if it meets a marker; see Input.listConsistently.
+
+// destination is the directory or bucket of an export. Its subdirectories are named with a final
+// slash, and the destination itself as "".
+type destination struct {
+	store  Store
+	folder string
+	layout Layout
+}
+
+func (o *output) open(folder string) (destination, error) {
+	store, err := openStore(folder)
+	return destination{store, folder, o.layout}, err
+}
+
+// stages reports whether files can be renamed, so that the old ones stay until all new ones are
+// written.
+func (d destination) stages() bool {
+	_, local := d.store.(dirStore)
+	return local
+}
+
+// markerOf returns the marker that guards a file, or "" if that is not a part.
+func markerOf(name string) string {
+	dir, extension := export.SplitPart(name)
+	if extension == "" {
+		return ""
+	}
+	return dir + export.Marker(extension)
+}
+
+// hasFile reports whether a file exists. It lists a bucket, because S3 may answer the read of a
+// missing object with "access denied".
+func hasFile(ctx context.Context, store Store, name string) (bool, error) {
+	if local, ok := store.(dirStore); ok {
+		_, err := os.Lstat(local.path(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			return false, nil
+		}
+		return err == nil, err
+	}
+	for e, err := range store.List(ctx, name) {
+		if err != nil || e.Name == name {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// mark must be called before a file is replaced or deleted.
+func (d destination) mark(ctx context.Context, name string) error {
+	marker := markerOf(name)
+	// An attempt that has lost its lease must not mark an export that is complete by now.
+	if marker == "" || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	// Some stores limit how often one object can be written.
+	if found, err := hasFile(ctx, d.store, marker); found || err != nil {
+		return err
+	}
+	return write(ctx, d.store, marker, nil, true)
+}
+
+// publish gives a staged file its final name.
+func (d destination) publish(ctx context.Context, staged, name string) error {
+	if err := d.mark(ctx, name); err != nil {
+		return err
+	}
+	return os.Rename(pathIn(d.folder, staged), pathIn(d.folder, name))
+}
+
+// complete verifies that all files exist, and deletes those that an earlier table or a killed
+// attempt has left beside them. Then it removes the markers and writes _SUCCESS.
+func (d destination) complete(ctx context.Context, files []File) error {
+	sizes := map[string]map[string]int64{} // by directory and name
+	for _, f := range files {
+		name := strings.TrimPrefix(f.Path, pathIn(d.folder, ""))
+		dir, _ := path.Split(name)
+		if name == skippedName { // it is no reason to replace the parts beside it
+			if found, err := hasFile(ctx, d.store, name); !found {
+				return errors.Join(err, d.missing(name))
+			}
+			continue
+		}
+		if sizes[dir] == nil {
+			sizes[dir] = map[string]int64{}
+		}
+		sizes[dir][name] = f.Size
+	}
+	dirs := slices.Sorted(maps.Keys(sizes))
+	left := make([]leftovers, len(dirs))
+	for _, phase := range []func(i int) error{
+		func(i int) error { return d.survey(ctx, dirs[i], sizes[dirs[i]], &left[i]) },
+		func(i int) error { return d.removeStale(ctx, dirs[i], left[i].stale) },
+		func(i int) error { return d.unmark(ctx, dirs[i], left[i].markers) },
+	} {
+		if err := concurrently(len(dirs), phase); err != nil {
+			return err
+		}
+	}
+	return write(ctx, d.store, successMarker, nil, true)
+}
+
+// leftovers are the files that an export deletes from one directory.
+type leftovers struct {
+	stale   []string
+	markers map[string]bool
+}
+
+// survey finds a directory's leftovers, and fails unless it has files with the wanted sizes.
+func (d destination) survey(ctx context.Context, dir string, wanted map[string]int64, left *leftovers) error {
+	left.markers = map[string]bool{}
+	found := map[string]bool{}
+	for _, prefix := range []string{"part-", storefiles.TempPrefix} {
+		for e, err := range d.store.List(ctx, dir+prefix) {
+			if err != nil {
+				return err
+			}
+			parent, extension := export.SplitPart(e.Name)
+			hidden := export.HiddenExtension(e.Name)
+			switch size, isWanted := wanted[e.Name]; {
+			case isWanted:
+				found[e.Name] = size == e.Size
+			case parent != dir:
+			case d.layout.replaces(extension):
+				left.stale = append(left.stale, e.Name)
+				left.markers[markerOf(e.Name)] = true
+			case !d.layout.replaces(hidden):
+			case e.Name == dir+export.Marker(hidden):
+				left.markers[e.Name] = true
+			default:
+				left.stale = append(left.stale, e.Name)
+			}
+		}
+	}
+	for name := range wanted {
+		if !found[name] {
+			return d.missing(name)
+		}
+	}
+	return nil
+}
+
+func (d destination) missing(name string) error {
+	return fmt.Errorf("files in %s are missing or changed, such as %q: "+
+		"all workers have to share this folder, and no other job may write there", d.folder, name)
+}
+
+func (d destination) removeStale(ctx context.Context, dir string, names []string) error {
+	for _, name := range names {
+		if err := d.mark(ctx, name); err != nil {
+			return err
+		}
+		if err := d.store.Remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	return d.sync(dir)
+}
+
+func (d destination) unmark(ctx context.Context, dir string, markers map[string]bool) error {
+	for marker := range markers {
+		if err := d.store.Remove(ctx, marker); err != nil {
+			return err
+		}
+	}
+	return d.sync(dir)
+}
+
+// sync keeps a power failure from undoing the renames and deletions in a directory.
+func (d destination) sync(dir string) error {
+	if !d.stages() {
+		return nil
+	}
+	return syncDir(pathIn(d.folder, dir))
+}
+
+// checkMarkers fails if an export has begun to replace any of the files, and has not finished.
+func checkMarkers(ctx context.Context, parts []listedFile) error {
+	var markers []string
+	for _, f := range parts {
+		markers = append(markers, markerOf(filepath.ToSlash(string(f.Name))))
+	}
+	slices.Sort(markers)
+	markers = slices.Compact(markers)
+	return concurrently(len(markers), func(i int) error {
+		where, name := splitAddress(markers[i])
+		store, err := openStore(where)
+		if err != nil {
+			return err
+		}
+		if found, err := hasFile(ctx, store, name); !found {
+			return err
+		}
+		dir, base := path.Split(markers[i])
+		return sdk.Permanent(fmt.Errorf("an export to %s is running or has failed, so old and new rows may be mixed: "+
+			"wait for it or run it again, or delete %s there to read the files as they are", dir, base))
+	})
+}

@@ -1,0 +1,301 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+)
+
+// maxOutputFiles limits the files of an export, whose list is a job's result. Each partition has an
+// equal share, so that its task can check the limit before it writes.
+const maxOutputFiles = 200_000
+
+// WriteRows is like [Table.Write], but writes plain rows: the values, without their keys.
+//
+// by names columns of the value that become Hive-style directories, outermost first, as in
+// day=2024-03-01/part-00000.csv. The files then lack those columns. Only directories that get rows
+// are replaced, so an empty table replaces none. Rows keep their order within a directory.
+func (t Table[K, V]) WriteRows(ctx context.Context, folder string, layout Layout, by ...string) ([]File, error) {
+	o := newOutput[K, V](layout)
+	if err := o.dropKeys(by); err != nil {
+		return nil, sdk.Permanent(err)
+	}
+	return o.writeAll(ctx, t.Stored, folder)
+}
+
+// WrittenRows is like [Reduction.Written], but exports like [Table.WriteRows]. The workflow's name
+// includes the arguments, as in sales.rows.csv or sales.rows.parquet.by-day.
+func (r *Reduction[In, K, V, Out]) WrittenRows(layout Layout, by ...string) *sdk.Workflow[Route[In], []File] {
+	o := newOutput[K, Out](layout)
+	if err := cmp.Or(layout.check(), o.dropKeys(by)); err != nil {
+		panic("data: " + r.Name() + ": " + err.Error())
+	}
+	return r.exported(r.Name()+rowsSuffix(layout, by), o)
+}
+
+var notInName = regexp.MustCompile(`[^\w]+`)
+
+func rowsSuffix(layout Layout, by []string) string {
+	suffix := ".rows." + string(layout)
+	for _, column := range by {
+		suffix += ".by-" + notInName.ReplaceAllStringFunc(column, func(s string) string { return fmt.Sprintf("-%x-", s) })
+	}
+	return suffix
+}
+
+// plainRow returns a type like Row[NoKey, V].
+func plainRow(value reflect.Type) reflect.Type {
+	return reflect.StructOf([]reflect.StructField{
+		{Name: "Key", Type: reflect.TypeFor[NoKey]()},
+		{Name: "Value", Type: value},
+	})
+}
+
+// dropKeys makes o write plain rows, into directories by the given columns.
+func (o *output) dropKeys(by []string) error {
+	o.plain = true
+	o.row = plainRow(o.values.typ)
+	var columns []format.Field
+	for _, c := range columnsOf(o.row) {
+		// JSON would flatten it, and the other layouts would not.
+		if len(by) > 0 && o.row.FieldByIndex(c.Index).Anonymous && c.Type.Kind() == reflect.Pointer {
+			return fmt.Errorf("rows in directories cannot embed the pointer %v: give the field a name", c.Type)
+		}
+		if format.OutputOf(string(o.layout)) != nil { // it may have a tag of its own
+			name, _, _ := strings.Cut(c.Tag.Get(string(o.layout)), ",")
+			c.Name = cmp.Or(name, c.Name)
+		}
+		if c.Name != "-" {
+			columns = append(columns, c)
+		}
+	}
+	divided, err := export.Divide(columns, by, scalarText)
+	if len(by) > 0 {
+		o.directories = divided
+	}
+	return err
+}
+
+// scalarText is textOf for strings, numbers, booleans and types with a marshaler. It is nil for
+// other types.
+func scalarText(t reflect.Type) export.Text {
+	if t.Kind() <= reflect.Float64 || t.Kind() == reflect.String || hasMarshaler(t) {
+		return textOf(t)
+	}
+	return nil
+}
+
+// addDirectorySteps adds the steps of an export into directories. They differ from those of addSteps
+// because the files are known only when they have been written.
+func (o *output) addDirectorySteps(name string, in sdk.Ref[exportInput], folder sdk.Ref[string]) sdk.Ref[[]File] {
+	parts := sdk.Then(in, sdk.NewTask(name+".begin", o.beginDirectories), sdk.StepName("begin"))
+	files := sdk.Each(parts, sdk.NewTask(name+".write", o.writeDirectories), sdk.StepName("write"))
+	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[][]writtenFile, string]) ([]File, error) {
+		files, err := o.endDirectories(ctx, slices.Concat(in.First...), in.Second)
+		return onThisMachine(files, in.Second), err
+	})
+	return sdk.Then(sdk.Zip(files, folder), end, sdk.StepName("end"))
+}
+
+// writeAllDirectories runs the steps of addDirectorySteps in this process.
+func (o *output) writeAllDirectories(ctx context.Context, in exportInput) (files []File, err error) {
+	parts, err := o.beginDirectories(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	written, err := inParallel(ctx, parts, o.writeDirectories)
+	if err == nil {
+		files, err = o.endDirectories(ctx, slices.Concat(written...), in.Folder)
+	}
+	if err != nil {
+		discardStaged(in.Folder, slices.Concat(written...))
+	}
+	return files, err
+}
+
+// dividedPartition is the input of a task that writes a file into each directory.
+type dividedPartition struct {
+	partition
+	TableDir string `json:"table_dir"`
+	MaxFiles int    `json:"max_files"`
+}
+
+// writtenFile is a result of that task. Its names are relative to the destination.
+type writtenFile struct {
+	Name    string `json:"name"`
+	Size    int64  `json:"size"`
+	Skipped int64  `json:"skipped,omitempty"`
+	// Staged is the file's name until it is published. Changed, its modification time in Unix
+	// nanoseconds, then tells it from the file that it replaces.
+	Staged  string `json:"staged,omitempty"`
+	Changed int64  `json:"changed,omitempty"`
+}
+
+// discardStaged deletes files that will never be published. If that fails, the next export to their
+// directories deletes them.
+func discardStaged(folder string, files []writtenFile) {
+	for _, f := range files {
+		if f.Staged != "" {
+			_ = os.Remove(pathIn(folder, f.Staged))
+		}
+	}
+}
+
+func (o *output) beginDirectories(ctx context.Context, in exportInput) (parts []dividedPartition, _ error) {
+	d, err := o.validate(in)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range o.partitions(in) {
+		parts = append(parts, dividedPartition{p, in.Table.Dir, maxOutputFiles / max(1, len(in.Table.Parts))})
+	}
+	return parts, d.store.Remove(ctx, successMarker)
+}
+
+// writeDirectories writes a partition's files, one at a time.
+func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (files []writtenFile, _ error) {
+	d, err := o.open(p.Folder)
+	if err != nil {
+		return nil, err
+	}
+	writeIn := func(dir string, rows iter.Seq2[*spill.Cursor, error]) error {
+		file, err := o.writeIn(ctx, d, dir, p.partition, rows)
+		files = append(files, file)
+		return err
+	}
+	if p.Name == skippedName {
+		err := writeIn("", nil)
+		return files, err
+	}
+	sorter := export.NewSorter()
+	defer sorter.Free()
+	if err := o.sortRows(ctx, p, sorter); err != nil {
+		return nil, err
+	}
+	table := Stored{Store: p.Store, Dir: p.TableDir}
+	if err := table.checkOutput(ctx, d, sorter.Directories...); err != nil {
+		return nil, err
+	}
+	if err := sorter.Each(writeIn); err != nil {
+		discardStaged(p.Folder, files)
+		return nil, err
+	}
+	return files, nil
+}
+
+// sortRows adds a partition's rows to a sorter.
+func (o *output) sortRows(ctx context.Context, p dividedPartition, sorter *export.Sorter) error {
+	row := reflect.New(o.row).Elem()
+	value := row.Field(1).Addr().UnsafePointer()
+	var dir []byte
+	for c, err := range o.records(ctx, p.partition) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err == nil {
+			err = o.values.read(c.Value, value)
+		}
+		if err != nil {
+			return p.table().unreadable(err)
+		}
+		if dir, err = o.directories.AppendPath(dir[:0], row); err != nil {
+			return sdk.Permanent(fmt.Errorf("write to %s: %w", p.Folder, err))
+		}
+		if err := sorter.Add(dir, c.Value); err != nil {
+			return err
+		}
+		if len(sorter.Directories) > p.MaxFiles {
+			return sdk.Permanent(fmt.Errorf("a partition has rows for more than %d directories, its share of %d files: "+
+				"choose columns with fewer values, or sort by them", p.MaxFiles, maxOutputFiles))
+		}
+	}
+	return nil
+}
+
+// writeIn writes the rows that a partition has for one directory.
+func (o *output) writeIn(ctx context.Context, d destination, dir string, p partition,
+	rows iter.Seq2[*spill.Cursor, error],
+) (writtenFile, error) {
+	written := writtenFile{Name: dir + p.Name, Skipped: p.Skipped.Skipped}
+	if d.stages() && p.Name != skippedName {
+		written.Staged = export.Staged(written.Name)
+	}
+	p.Name = cmp.Or(written.Staged, written.Name)
+	file, err := o.writeFile(ctx, d, p, rows)
+	written.Size = file.Size
+	if err != nil || written.Staged == "" {
+		return written, err
+	}
+	info, err := os.Stat(file.Path)
+	if err == nil {
+		written.Changed = info.ModTime().UnixNano()
+	}
+	return written, err
+}
+
+// endDirectories publishes the files, and returns them in the order of their names.
+func (o *output) endDirectories(ctx context.Context, written []writtenFile, folder string) ([]File, error) {
+	d, err := o.open(folder)
+	if err != nil {
+		return nil, err
+	}
+	if d.stages() {
+		if err := d.publishAll(ctx, written); err != nil {
+			return nil, err
+		}
+	}
+	files := make([]File, len(written))
+	for i, f := range written {
+		files[i] = newFile(pathIn(folder, f.Name), f.Size)
+		files[i].Skipped = f.Skipped
+	}
+	slices.SortFunc(files, func(a, b File) int { // the list of bad records comes last
+		return cmp.Or(cmp.Compare(a.Skipped, b.Skipped), cmp.Compare(a.Path, b.Path))
+	})
+	if len(files) == 0 || files[len(files)-1].Skipped == 0 {
+		if err := d.store.Remove(ctx, skippedName); err != nil {
+			return nil, err
+		}
+	}
+	if err := d.complete(ctx, files); err != nil {
+		return nil, err
+	}
+	return files, nil
+}
+
+// publishAll publishes the files that an earlier attempt has not, or none if one of them is lost.
+func (d destination) publishAll(ctx context.Context, files []writtenFile) error {
+	var pending []writtenFile
+	spelling := export.Spelling{}
+	for _, f := range files {
+		if f.Staged == "" {
+			continue
+		}
+		_, err := os.Stat(pathIn(d.folder, f.Staged))
+		if errors.Is(err, fs.ErrNotExist) {
+			info, err := os.Stat(pathIn(d.folder, f.Name))
+			if err != nil || info.Size() != f.Size || info.ModTime().UnixNano() != f.Changed {
+				return d.missing(f.Name)
+			}
+			continue
+		}
+		if err := cmp.Or(err, spelling.Check(os.DirFS(d.folder), f.Name)); err != nil {
+			return err
+		}
+		pending = append(pending, f)
+	}
+	return concurrently(len(pending), func(i int) error { return d.publish(ctx, pending[i].Staged, pending[i].Name) })
+}
