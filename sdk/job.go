@@ -52,18 +52,18 @@ type StepStatus = apiv1.StepStatus
 // Job is a typed handle to a submitted job. It holds only the ID and is safe for concurrent use.
 // [Task.Attach] and [Workflow.Attach] recreate it from the ID.
 type Job[Out any] struct {
-	id         string
-	client     *Client
-	existing   bool
-	summarized bool // see link.SummaryHeader
+	id       string
+	client   *Client
+	existing bool
+	hasData  bool // see link.CheckResult
 }
 
 // jobHandle is a Job without its type parameter. A pointer to it converts to any *Job.
 type jobHandle struct {
-	id         string
-	client     *Client
-	existing   bool
-	summarized bool // see link.SummaryHeader
+	id       string
+	client   *Client
+	existing bool
+	hasData  bool // see link.CheckResult
 }
 
 // ID returns the job's ID, a ULID.
@@ -80,7 +80,7 @@ func (j *Job[Out]) Existing() bool { return j.existing }
 // for an expired ctx includes it.
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
-	err := j.client.awaitInto(ctx, j.id, &out, j.summarized)
+	err := j.client.awaitInto(ctx, j.id, &out, j.hasData)
 	return out, err
 }
 

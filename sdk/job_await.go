@@ -34,7 +34,7 @@ func (c *Client) AwaitRaw(ctx context.Context, id string) ([]byte, error) {
 }
 
 // awaitInto waits for a job and decodes its result into out.
-func (c *Client) awaitInto(ctx context.Context, id string, out any, summarized bool) error {
+func (c *Client) awaitInto(ctx context.Context, id string, out any, hasData bool) error {
 	data, err := c.awaitStored(ctx, id)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any, summarized b
 		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
 	}
 	if link.CheckResult != nil {
-		link.CheckResult(ctx, c, c.log, id, out, summarized || hasExternal(pointee(out)))
+		link.CheckResult(ctx, c, c.log, id, out, hasData || hasExternal(pointee(out)))
 	}
 	return nil
 }

@@ -26,9 +26,9 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 		return nil, fmt.Errorf("sdk: submit: %w: input: %w", ErrInvalid, err)
 	}
 	opts = append(u.submitDefaults(), opts...)
-	external, summarized := hasExternal(u.inputType()), false
+	external := hasExternal(u.inputType())
 	if external {
-		opts, summarized = withSummary(ctx, opts, in)
+		opts = withSummary(ctx, opts, in)
 	}
 	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, opts...)
 	if err != nil {
@@ -37,16 +37,16 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 	if external {
 		keepExternals(ctx, c, c.log, id, in)
 	}
-	return &jobHandle{id: id, client: c, existing: existing, summarized: summarized}, nil
+	return &jobHandle{id: id, client: c, existing: existing, hasData: external}, nil
 }
 
 // withSummary adds the option that sends a summary of the local files in the inputs, if there are any.
-func withSummary(ctx context.Context, opts []SubmitOption, inputs any) (_ []SubmitOption, added bool) {
+func withSummary(ctx context.Context, opts []SubmitOption, inputs any) []SubmitOption {
 	if link.SummarizeInputs == nil {
-		return opts, false
+		return opts
 	}
 	summary := link.SummarizeInputs(ctx, inputs)
-	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary })), summary != ""
+	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary }))
 }
 
 // addSummary adds link.SummaryHeader, unless the job's own headers come near their limits.
@@ -184,12 +184,13 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 	if err != nil {
 		return nil, err
 	}
-	opts, summarized := withSummary(ctx, opts, inputs)
+	opts = withSummary(ctx, opts, inputs)
+	external := hasExternal(u.definition().inputType())
 	ids, existing, err := submitInputs(ctx, c, u.definition(), graph, len(inputs), func(i int) any { return inputs[i] }, opts)
 	jobs := make([]*Job[Out], len(ids))
 	for i, id := range ids {
 		if id != "" {
-			jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i], summarized: summarized}
+			jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i], hasData: external}
 		}
 	}
 	return jobs, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,13 +86,15 @@ type diagnosis struct {
 	reason   string    // "": none is known
 	since    time.Time // when the reason was first seen
 	logged   bool
+	// failureLogged is apart from logged, so that neither kind of warning suppresses the other.
+	failureLogged bool
 }
 
 // schedule sets the time of the next examination. The pauses grow with the wait, and one
 // examination shortly precedes the deadline, whose error is not to wait for a request.
 func (d *diagnosis) schedule(now time.Time) {
 	d.due = now.Add(max(firstDiagnosis, now.Sub(d.began)/4))
-	if d.reason != "" && !d.logged {
+	if d.reason != "" && !d.logged && !isFailure(d.reason) {
 		d.due = now.Add(firstDiagnosis)
 	}
 	if timeout := d.deadline.Sub(d.began); timeout >= minDiagnosed {
@@ -131,7 +134,11 @@ func (a *awaiter) diagnose() {
 	for _, id := range ids {
 		reason, waiters, err := a.client.whyStuck(id)
 		each = max(each, time.Duration(waiters)*pausePerWaiter)
-		if a.noteReason(id, reason, errors.Is(err, ErrDenied)) {
+		switch {
+		case !a.noteReason(id, reason, errors.Is(err, ErrDenied)):
+		case isFailure(reason):
+			a.client.log.Warn("a task of an awaited job has failed, and will be retried", "job", id, "reason", reason)
+		default:
 			a.client.log.Warn("an awaited job cannot proceed; `fanfold explain` has the details", "job", id, "reason", reason)
 		}
 	}
@@ -185,11 +192,14 @@ func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
 	d, now := &a.diagnoses, time.Now()
 	d.denied = d.denied || denied
 	for _, w := range a.waiting[id] {
-		if w.reason == "" {
+		if w.reason == "" || isFailure(w.reason) {
 			w.since = now
 		}
 		w.reason = reason
-		if reason != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason)) {
+		if isFailure(reason) {
+			log = log || !w.failureLogged
+			w.failureLogged = true
+		} else if reason != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason)) {
 			w.logged, log = true, true
 		}
 		w.schedule(now)
@@ -208,7 +218,19 @@ func isStoreProblem(reason string) bool {
 	return strings.Contains(reason, link.StoreAdvice) || strings.Contains(reason, link.CredentialsAdvice)
 }
 
-// whyStuck returns why no worker can run a job, or a job that it waits for, or "" if one can. It also
+// isFailure reports whether a reason is an ordinary failed attempt.
+func isFailure(reason string) bool {
+	return strings.Contains(reason, " failed on worker ") && !isStoreProblem(reason)
+}
+
+// mayRunMapReduce reports whether a step has the name of one that calls mappers or reducers. Those
+// are deterministic, so their first failure usually foretells the job's, minutes later.
+func mayRunMapReduce(step string) bool {
+	importsData := link.CheckResult != nil
+	return importsData && slices.Contains([]string{"scan", "plan", "map", "reduce"}, path.Base(step))
+}
+
+// whyStuck returns why a job, or a job that it waits for, makes no progress, or "". It also
 // returns the number of clients that wait at the node.
 func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 	ctx, cancel := context.WithTimeout(c.life, firstDiagnosis)
@@ -235,10 +257,13 @@ func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 				if isStoreProblem(r.GetText()) {
 					return r.GetText(), waiters, nil
 				}
+				if isFailure(r.GetText()) && mayRunMapReduce(e.GetStep()) {
+					reason = r.GetText()
+				}
 			case "WAITING", "AWAITING":
 				id = r.GetJob()
 			}
 		}
 	}
-	return "", waiters, nil
+	return reason, waiters, nil
 }

@@ -69,13 +69,13 @@ func newKeyCodec(t reflect.Type) *untypedCodec {
 		return textCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
 		return fixed(t, func(v unsafe.Pointer) uint64 { return uint64(wire.Signed(v, size)) ^ 1<<63 },
-			func(u uint64, v unsafe.Pointer) { format.StoreInteger(v, size, u^1<<63) })
+			func(u uint64, v unsafe.Pointer) error { return setSigned(v, t, size, int64(u^1<<63)) })
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
 		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.Unsigned(v, size) },
-			func(u uint64, v unsafe.Pointer) { format.StoreInteger(v, size, u) })
+			func(u uint64, v unsafe.Pointer) error { return setUnsigned(v, t, size, u) })
 	case kind == reflect.Float32, kind == reflect.Float64:
 		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.OrderedBits(float(v, size)) },
-			func(u uint64, v unsafe.Pointer) { setFloat(v, size, wire.FromOrderedBits(u)) })
+			func(u uint64, v unsafe.Pointer) error { setFloat(v, size, wire.FromOrderedBits(u)); return nil })
 	}
 	return compositeKeys(t)
 }
@@ -118,8 +118,10 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 			},
 			read: func(from []byte, v unsafe.Pointer) error {
 				i, n := binary.Varint(from)
-				format.StoreInteger(v, size, uint64(i))
-				return checkVarint(n, from)
+				if err := checkVarint(n, from); err != nil {
+					return err
+				}
+				return setSigned(v, t, size, i)
 			},
 		}
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
@@ -130,13 +132,15 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 			},
 			read: func(from []byte, v unsafe.Pointer) error {
 				u, n := binary.Uvarint(from)
-				format.StoreInteger(v, size, u)
-				return checkVarint(n, from)
+				if err := checkVarint(n, from); err != nil {
+					return err
+				}
+				return setUnsigned(v, t, size, u)
 			},
 		}
 	case kind == reflect.Float32, kind == reflect.Float64:
 		return fixed(t, func(v unsafe.Pointer) uint64 { return math.Float64bits(float(v, size)) },
-			func(u uint64, v unsafe.Pointer) { setFloat(v, size, math.Float64frombits(u)) })
+			func(u uint64, v unsafe.Pointer) error { setFloat(v, size, math.Float64frombits(u)); return nil })
 	case kind == reflect.Struct && t.NumField() == 0:
 		return &untypedCodec{
 			typ:    t,
@@ -304,7 +308,7 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 }
 
 // fixed returns a codec that encodes a value as eight big-endian bytes.
-func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, unsafe.Pointer)) *untypedCodec {
+func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, unsafe.Pointer) error) *untypedCodec {
 	return &untypedCodec{
 		typ: t,
 		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
@@ -314,8 +318,7 @@ func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, uns
 			if len(from) != 8 {
 				return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))
 			}
-			set(binary.BigEndian.Uint64(from), v)
-			return nil
+			return set(binary.BigEndian.Uint64(from), v)
 		},
 	}
 }
@@ -324,6 +327,25 @@ func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, uns
 func checkVarint(n int, from []byte) error {
 	if n != len(from) || n == 0 {
 		return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))
+	}
+	return nil
+}
+
+// setSigned and setUnsigned store an integer of type t and the given size. All sizes share one
+// encoding, so a wider type may have written it.
+
+func setSigned(v unsafe.Pointer, t reflect.Type, size uintptr, i int64) error {
+	format.StoreInteger(v, size, uint64(i))
+	if size < 8 && wire.Signed(v, size) != i {
+		return wire.OutOfRange(i, t)
+	}
+	return nil
+}
+
+func setUnsigned(v unsafe.Pointer, t reflect.Type, size uintptr, u uint64) error {
+	format.StoreInteger(v, size, u)
+	if size < 8 && wire.Unsigned(v, size) != u {
+		return wire.OutOfRange(u, t)
 	}
 	return nil
 }

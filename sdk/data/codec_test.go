@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
@@ -131,8 +132,8 @@ func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// FuzzCodecs checks that any bytes are either reported as damaged or decode to a value that
-// survives a round trip.
+// FuzzCodecs checks that any bytes are either reported as damaged or out of range, or decode to a
+// value that survives a round trip.
 func FuzzCodecs(f *testing.F) {
 	seeds := fuzz.Texts("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
@@ -147,7 +148,7 @@ func FuzzCodecs(f *testing.F) {
 func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
 	var got, again T
 	err := c.read(b, &got)
-	if errors.Is(err, spill.ErrDamaged) {
+	if errors.Is(err, spill.ErrDamaged) || errors.Is(err, wire.ErrRange) {
 		return
 	}
 	written, writeErr := c.append(nil, &got)

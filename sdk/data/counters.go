@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
 
 // Counters are the totals of a map-reduce: the files, bytes and records that it has read, skipped,
@@ -81,17 +82,18 @@ type meterKey struct{}
 // meter of a failed pass is discarded.
 type meter struct {
 	started time.Time
+	notices *notice.Set
 	mu      sync.Mutex
 	user    map[string]*int64
 	err     error
 }
 
 func newMeter(ctx context.Context) (context.Context, *meter) {
-	m := &meter{started: time.Now(), user: map[string]*int64{}}
+	m := &meter{started: time.Now(), notices: notice.In(ctx), user: map[string]*int64{}}
 	return context.WithValue(ctx, meterKey{}, m), m
 }
 
-// stats returns the statistics of the pass: c, the user's counters and the timing.
+// stats returns the statistics of the pass: c, the user's counters, the notices and the timing.
 func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,6 +103,7 @@ func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 	for name, n := range m.user {
 		c.User[name] = *n
 	}
+	c.Add(m.notices.Counters())
 	return &mrstats.Task{Counters: c, Worker: sdk.Info(ctx).Worker,
 		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, m.err
 }

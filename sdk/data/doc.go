@@ -28,7 +28,7 @@
 //   - Map-reduce and distributed sort: [MapReduce], [Sort].
 //   - Any number of rows for a key, and secondary sort: [Group], [OrderValues].
 //   - Filters and conversions, without a shuffle: [Map].
-//   - Joins: [Join], [OuterJoin], [Lookup].
+//   - Joins: [Join], [OuterJoin], [SharedLookup].
 //   - Parameters (side inputs): [Param], [Source.Given].
 //   - Combiners and tuning: [Reduction.Combine], [Reduction.Partitions], [Reduction.MapWith].
 //   - Counters: [Count], [Counters].

@@ -4,16 +4,18 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"reflect"
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // Join declares an inner join of the two sources of [Both], in one shuffle. left and right are their
 // mappers, which choose the key, and may filter and project. match is called for each pair of a
 // left and a right value with equal keys, and must not modify them. Its rows are stored as by
-// [Group].
+// [Group]. Unlike in SQL, nil keys match each other; a notice counts those pairs.
 //
 // No key has to fit in memory: its right values are streamed, and its left values spill to a
 // temporary file. Put the side with fewer values for each key on the left.
@@ -52,6 +54,7 @@ func declareJoin[A, B any, K comparable, L, R, Out any](name string,
 		panic("data: Join " + name + " needs three functions")
 	}
 	j.codec = valueCodec[L]().untyped
+	j.isNull = notice.NullTest(reflect.TypeFor[K]())
 	f := &userFuncs[Either[A, B], K, Either[L, R], Out]{
 		mapper: func(m *mapping, emit func(K, Either[L, R]), failed *error) recordLoop {
 			l, r := new(L), new(R) // emit copies them
@@ -85,6 +88,8 @@ type joiner[K, L, R, Out any] struct {
 	outer bool
 	codec *untypedCodec           // of L
 	yield func(Either[L, R]) bool // add; the body of a loop would be allocated for each key
+	// isNull is nil if K cannot be null.
+	isNull func(key reflect.Value) bool
 
 	ctx      context.Context
 	key      K
@@ -101,7 +106,12 @@ type joiner[K, L, R, Out any] struct {
 func (j *joiner[K, L, R, Out]) reduce(ctx context.Context, key K, values iter.Seq[Either[L, R]], emit func(Out)) error {
 	j.ctx, j.key, j.emit, j.sawRight = ctx, key, emit, false
 	defer j.lefts.Clear()
+	before := j.pairs
 	values(j.yield)
+	if j.isNull != nil && j.pairs > before && j.isNull(reflect.ValueOf(&j.key).Elem()) {
+		const text = "pairs have matched on a null key, which they would not in SQL: emit no null keys on one side"
+		notice.In(ctx).At("Join").Add(text, int64(j.pairs-before))
+	}
 	if j.err == nil && j.outer && !j.sawRight {
 		return j.pair(nil)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"runtime/debug"
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -23,6 +24,11 @@ type run struct {
 	// for many lines.
 	Lines []int64       `json:"lines,omitempty"`
 	Stats *mrstats.Task `json:"stats,omitempty"`
+	rowTypes
+
+	// accidental is set if the mapper has ignored an error that may not recur, so that the run must
+	// not be cached.
+	accidental bool
 }
 
 // records returns how many records each bucket gives its reducer. The counts are the same on every
@@ -70,10 +76,13 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	}
 	to := &lazyFile{ctx: ctx, store: store, name: name}
 	defer to.abort()
-	r, w := run{Split: s}, spill.NewWriter(to, name)
+	r := run{Split: s, rowTypes: typesOf(p.runKeys(), p.values)}
+	w := spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
-		r.Tally, err = p.mapPieces(ctx, store, s, pieces, w, &counters)
+		p.noticeOrder(meter.notices, s.Work)
+		r.Tally, err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, w, &counters)
+		r.accidental = paramsOf(ctx).unavailable.Load()
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
@@ -221,7 +230,8 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	if err != nil {
 		return err
 	}
-	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from, p.Side))
+	err = from.finish(m.feed(context.WithValue(ctx, pieceKey{}, p), from))
+	from.noticeFields()
 	m.done += p.Size
 	m.Records += from.n
 	if from.text != nil {
@@ -235,6 +245,17 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
 	}
 	return err
+}
+
+// feed runs the mapper over a reader. The worker would recover a panic too, but cannot tell which
+// record has caused it.
+func (m *mapping) feed(ctx context.Context, from *reader) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%s: %w", from.location(lineBudget), &sdk.PanicError{Value: v, Stack: debug.Stack()})
+		}
+	}()
+	return m.records(ctx, from, from.piece.Side)
 }
 
 // recordLoop runs a mapper over the records of a reader. side is their path in the mapper's type.

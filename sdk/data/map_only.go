@@ -55,7 +55,7 @@ func (writtenRows) free() {}
 // collectParts is the last task of a Map, whose runs are the parts of its table.
 func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) {
 	if len(runs) == 0 {
-		return p.table(nil), nil
+		return p.table(nil)
 	}
 	// The store is not verified, because an earlier attempt may have deleted the marker.
 	w := runs[0].Split.Work
@@ -83,7 +83,7 @@ func skippedNameOf(runs []run) string {
 func partsOf(runs []run, skipped recordCounts) []reduceOutput {
 	parts := make([]reduceOutput, len(runs))
 	for i, r := range runs {
-		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats}
+		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats, rowTypes: r.rowTypes}
 		parts[i].Work.Skipped = skipped
 	}
 	return parts

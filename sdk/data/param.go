@@ -5,12 +5,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // Param is a parameter of mappers and reducers, also known as a side input or broadcast variable.
@@ -30,7 +35,7 @@ func NewParam[T any](name string) *Param[T, T] {
 }
 
 // PreparedParam declares a parameter that each task prepares once, when it first needs it. prepare
-// may compile a pattern or, like [Lookup], read a table. It must be deterministic.
+// may compile a pattern or read a file. It must be deterministic. For a table, see [SharedLookup].
 func PreparedParam[P, T any](name string, prepare func(ctx context.Context, value P) (T, error)) *Param[P, T] {
 	if name == "" || prepare == nil {
 		panic("data: a parameter needs a name and a function")
@@ -40,16 +45,35 @@ func PreparedParam[P, T any](name string, prepare func(ctx context.Context, valu
 		if err := jsontype.Unmarshal(doc, &value); err != nil {
 			return nil, sdk.Permanent(err)
 		}
+		noticeArgument(ctx, name, doc, &value)
 		prepared, err := prepare(ctx, value)
 		return &prepared, err
 	}}}
+}
+
+// noticeArgument reports what an argument may have lost on its way. value points to its decoded form.
+//
+//go:noinline
+func noticeArgument(ctx context.Context, name string, doc []byte, value any) {
+	notices := notice.In(ctx).At("parameter " + name)
+	v := reflect.ValueOf(value).Elem()
+	if check := notices.Values(v.Type(), notice.Decoded); check != nil {
+		check(v)
+	}
+	// encoding/json does not tell which fields it has filled.
+	var d format.Decoder
+	hasFields := strings.Contains(jsontype.Shape(v.Type()), `{"`)
+	if hasFields && d.JSON(doc, reflect.New(v.Type()).Interface()) == nil {
+		notices.Decoded(&d, nil)
+	}
 }
 
 // Is returns a value of the parameter, for [Source.Given].
 func (p *Param[P, T]) Is(value P) Argument { return newArgument(p.name, []P{value}) }
 
 // Get returns the prepared value, which the task's records share: do not modify it. ctx must be that
-// of a mapper or reducer. If the job was not given the parameter, the error is permanent.
+// of a mapper or reducer. If the job was not given the parameter, the error is permanent. A task
+// that succeeds despite an error adds a notice to the job.
 func (p *Param[P, T]) Get(ctx context.Context) (value T, _ error) {
 	prepared, err := p.get(ctx)
 	if err != nil {
@@ -111,6 +135,8 @@ type taskParams struct {
 	prepared sync.Map // *param to func() (any, error)
 	// first saves most records a lookup in prepared.
 	first atomic.Pointer[preparedParam]
+	// unavailable is set once a parameter has failed with an error that is not permanent.
+	unavailable atomic.Bool
 }
 
 type preparedParam struct {
@@ -120,7 +146,7 @@ type preparedParam struct {
 
 type paramsKey struct{}
 
-// withParams returns a context in which Param.Get finds the job's arguments.
+// withParams returns a context in which Param.Get finds the job's arguments, and notices are collected.
 func (w workspace) withParams(ctx context.Context, store Store) context.Context {
 	task := &taskParams{values: sync.OnceValues(func() (values paramValues, err error) {
 		if w.Params.isSet() {
@@ -128,12 +154,18 @@ func (w workspace) withParams(ctx context.Context, store Store) context.Context 
 		}
 		return values, err
 	})}
-	task.ctx = context.WithValue(ctx, paramsKey{}, task)
+	task.ctx = context.WithValue(notice.Collect(ctx), paramsKey{}, task)
 	return task.ctx
 }
 
-func (p *param) get(ctx context.Context) (any, error) {
+// paramsOf returns nil for a context that is not from withParams.
+func paramsOf(ctx context.Context) *taskParams {
 	task, _ := ctx.Value(paramsKey{}).(*taskParams)
+	return task
+}
+
+func (p *param) get(ctx context.Context) (any, error) {
+	task := paramsOf(ctx)
 	if task == nil {
 		return nil, sdk.Permanent(fmt.Errorf("the parameter %q needs the context of a mapper or reducer", p.name))
 	}
@@ -148,7 +180,18 @@ func (p *param) get(ctx context.Context) (any, error) {
 	if err == nil && !ok {
 		task.first.CompareAndSwap(nil, &preparedParam{p, value})
 	}
+	if err != nil && !ok {
+		task.noticeError(p, err)
+	}
 	return value, err
+}
+
+// noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
+func (t *taskParams) noticeError(p *param, err error) {
+	notice.In(t.ctx).At("parameter "+p.name).Add("a mapper or reducer has ignored the error of Get: "+err.Error(), 0)
+	if !link.IsPermanent(err) {
+		t.unavailable.Store(true)
+	}
 }
 
 func (t *taskParams) prepare(p *param) (any, error) {

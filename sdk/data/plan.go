@@ -34,6 +34,10 @@ type planInput struct {
 	sourceSpec
 	split
 	List sourceSpec `json:"list,omitzero"`
+	// Order accompanies List, and names the type by which the submitter's declaration orders values.
+	// The inputs of later steps have no room for it that release 0.5 would accept, so a scan passes
+	// it on to the plan.
+	Order string `json:"order,omitempty" fanfold:"shapeless"`
 }
 
 // prepare is the plan task, which runs the steps "list", "scan" and "plan".
@@ -44,7 +48,7 @@ func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
 	if path.Base(sdk.Info(ctx).Step) != listStep || in.Inputs != nil {
 		return p.plan(ctx, in.sourceSpec)
 	}
-	scans, err := p.listScans(ctx, in.List)
+	scans, err := p.listScans(ctx, in.List, in.Order)
 	if link.IsPermanent(err) || err == nil && scans == nil { // the step "plan" reports such an error
 		return []split{}, nil
 	}
@@ -108,8 +112,10 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	var scanned scanResult
 	if p.stream != nil {
 		w.Buckets, c.processPerFile, err = p.stream.settings(ctx, pl.source.Inputs)
-	} else if w.Scanned = pl.mayScan(); w.Scanned {
+	} else if pl.mayScan() || p.kind == kindMapReduce || p.kind == kindGroup {
 		scanned, err = readScans(ctx, pl.store)
+		w.Order = scanned.Order
+		w.Scanned = pl.mayScan() || w.Order != ""
 	}
 	if err != nil {
 		return nil, err

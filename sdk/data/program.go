@@ -132,7 +132,7 @@ func recast[To, From any](r sdk.Ref[From]) sdk.Ref[To] { return *(*sdk.Ref[To])(
 func (p *program) addSteps(in sdk.Ref[sourceSpec]) sdk.Ref[Stored] {
 	plan, planning := sdk.NewTask(p.name+".plan", p.prepare).WithChore(Sweeping), []sdk.StepOption{sdk.StepName("plan")}
 	if p.stream == nil {
-		planning = append(planning, sdk.After(addScans(in, plan)))
+		planning = append(planning, sdk.After(p.addScans(in, plan)))
 	}
 	splits := sdk.Then(recast[planInput](in), plan, planning...)
 	mapping := append([]sdk.EachOption{sdk.StepName("map")}, p.mapping...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -31,9 +32,10 @@ type piece struct {
 	Line  int64             `json:"line,omitempty"`
 	Items []json.RawMessage `json:"items,omitempty"`
 	// Part and Bucket select the rows of a table.
-	Part   *Part     `json:"part,omitempty"`
-	Bucket int       `json:"bucket,omitempty"`
-	Scan   scanOrder `json:"scan,omitzero"`
+	Part     *Part     `json:"part,omitempty"`
+	Bucket   int       `json:"bucket,omitempty"`
+	Scan     scanOrder `json:"scan,omitzero"`
+	rowTypes           // of the table
 
 	record reflect.Type // the mapper's; see recordType
 }
@@ -64,10 +66,49 @@ type reader struct {
 	input *input         // nil for lists, tables and whole files
 	text  *text.Position // nil unless the input is text
 	n     int64          // records so far
+
+	list    *format.Decoder // nil unless the input is a list
+	notices notice.Boundary
+}
+
+// inputName names the piece's source in a notice. The sides of Both are A and B, as in Either.
+func (p *piece) inputName() string {
+	var sides []string
+	for side, path := 0, p.Side; path > 0; {
+		side, path = cutSide(path)
+		sides = append(sides, "AB"[side-1:side])
+	}
+	return strings.TrimSpace(baseFormat(p.Format) + " input " + strings.Join(sides, "."))
+}
+
+// noticeFields reports the fields that the records so far have not filled.
+func (r *reader) noticeFields() {
+	if r.text != nil {
+		r.notices.Decoded(&r.text.Decoder, format.PartitionOf(r.piece.Path))
+	} else if r.list != nil {
+		r.notices.Decoded(r.list, nil)
+	} else if rows, ok := r.Rows.(format.Omitting); ok {
+		r.notices.Unread(rows.Unread())
+	}
+}
+
+func (r *reader) openList() {
+	r.list = new(format.Decoder)
+	var check notice.Check
+	r.Rows = &items{count: len(r.piece.Items), get: func(i int, v any) error {
+		if i == 0 {
+			check = r.notices.Values(reflect.TypeOf(v).Elem(), notice.Decoded)
+		}
+		err := r.list.JSON(r.piece.Items[i], v)
+		if err == nil && check != nil {
+			check(reflect.ValueOf(v).Elem())
+		}
+		return err
+	}}
 }
 
 func open(ctx context.Context, p *piece) (_ *reader, err error) {
-	r := &reader{piece: p}
+	r := &reader{piece: p, notices: notice.In(ctx).At(p.inputName())}
 	switch p.Format {
 	case "files":
 		r.Rows = &items{count: 1, get: func(_ int, v any) error {
@@ -75,10 +116,9 @@ func open(ctx context.Context, p *piece) (_ *reader, err error) {
 			return nil
 		}}
 	case "list":
-		d := new(format.Decoder)
-		r.Rows = &items{count: len(p.Items), get: func(i int, v any) error { return d.JSON(p.Items[i], v) }}
+		r.openList()
 	case "table":
-		r.Rows, err = openRows(ctx, p)
+		r.Rows, err = openRows(ctx, p, r.notices)
 	default:
 		err = r.openFile(ctx)
 	}
@@ -205,9 +245,12 @@ type tableRows struct {
 	from *spill.Merger
 	row  *spill.Cursor
 	set  func(v any, key, value []byte) error
+
+	stored  rowTypes
+	notices notice.Boundary
 }
 
-func openRows(ctx context.Context, p *piece) (*tableRows, error) {
+func openRows(ctx context.Context, p *piece, notices notice.Boundary) (*tableRows, error) {
 	store, err := openStore(p.Path)
 	if err != nil {
 		return nil, err
@@ -216,7 +259,7 @@ func openRows(ctx context.Context, p *piece) (*tableRows, error) {
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}
-	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c})}, nil
+	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c}), stored: p.rowTypes, notices: notices}, nil
 }
 
 func (r *tableRows) Next() (bool, error) {
@@ -233,16 +276,16 @@ func (r *tableRows) Next() (bool, error) {
 func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
-			reader() (func(v any, key, value []byte) error, adapter)
+			reader(rowTypes, notice.Boundary) (func(v any, key, value []byte) error, adapter)
 		})
 		if !ok {
 			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
 		}
 		// The first row was read before its type was known.
 		var adapt adapter
-		r.set, adapt = row.reader()
+		r.set, adapt = row.reader(r.stored, r.notices)
 		adapt(r.row)
-		if r.row.Invalid == nil && r.row.Convert != nil {
+		if r.row.Invalid == nil {
 			r.row.Invalid = r.row.ConvertRecord()
 		}
 		if r.row.Invalid != nil {
@@ -258,7 +301,7 @@ func (r *tableRows) Read(v any) error {
 // errDecode marks a row that does not fit its Go type. Retrying cannot help.
 var errDecode = errors.New("cannot decode the rows of the table")
 
-func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
+func (r *Row[K, V]) reader(stored rowTypes, notices notice.Boundary) (func(v any, key, value []byte) error, adapter) {
 	keys, values := keyCodec[K](), valueCodec[V]()
 	return func(v any, key, value []byte) error {
 		row := v.(*Row[K, V])
@@ -266,7 +309,7 @@ func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
 			return err
 		}
 		return values.read(value, &row.Value)
-	}, adapterOf(keys.untyped, values.untyped)
+	}, adapterOf(keys.untyped, values.untyped, stored, notices)
 }
 
 func (r *tableRows) Close() error { return r.from.Close() }

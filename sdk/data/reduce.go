@@ -25,6 +25,7 @@ type reduceOutput struct {
 	N      int           `json:"n,omitempty"`
 	Mapped Counters      `json:"mapped,omitzero"`
 	Stats  *mrstats.Task `json:"stats,omitempty"`
+	rowTypes
 }
 
 // maxRemaps is how many times one reduce task recomputes the same lost run.
@@ -37,13 +38,13 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	runs, err := s.extents(ctx, store)
+	runs, types, err := s.extents(ctx, store)
 	if err != nil {
 		return reduceOutput{}, err
 	}
 	losses := map[int]int{}
 	for {
-		made, err := p.reduceRuns(ctx, store, s, runs)
+		made, err := p.reduceRuns(ctx, store, s, runs, types)
 		bad, ok := errors.AsType[*spill.FileError](err)
 		if !ok || !isLost(bad) || ctx.Err() != nil {
 			return made, err
@@ -68,17 +69,24 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 		if err != nil {
 			return reduceOutput{}, err
 		}
-		runs[n] = extentOf(&part, s.From, s.To)
+		runs[n] = extentOf(&part.Part, s.From, s.To)
+		types[part.Name] = part.rowTypes
 	}
+}
+
+// typedPart describes the replacement of a lost run.
+type typedPart struct {
+	Part
+	rowTypes
 }
 
 // remap recomputes a lost run, or returns the replacement that another reduce task has already
 // written.
-func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
+func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (typedPart, error) {
 	s := lost.Split
 	// A restored cluster shares the directory, and its workers may run other code.
 	note := s.Work.temporary("again-%d-%08x", s.N, crc32.Checksum([]byte(taskCluster(ctx)), castagnoli))
-	var part Part
+	var part typedPart
 	if file, err := store.Read(ctx, note, 0, -1); err == nil {
 		doc, err := io.ReadAll(file)
 		valid := errors.Join(err, file.Close()) == nil && json.Unmarshal(doc, &part) == nil
@@ -86,16 +94,16 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 			return part, nil
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return Part{}, err
+		return typedPart{}, err
 	}
 	made, err := p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x-%d", s.N, sdk.Fence(ctx), loss))
 	if err != nil {
-		return Part{}, err
+		return typedPart{}, err
 	}
 	// Other reduce tasks may have read the lost run, so the replacement must match it.
-	part = made.Part
+	part = typedPart{made.Part, made.rowTypes}
 	if !slices.Equal(made.records(), lost.records()) {
-		return Part{}, sdk.Permanent(fmt.Errorf("split %d produced different keys when it was mapped again: "+
+		return typedPart{}, sdk.Permanent(fmt.Errorf("split %d produced different keys when it was mapped again: "+
 			"the mapper must be deterministic; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
@@ -106,13 +114,11 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 }
 
 // reduceRuns writes one partition of the result.
-func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []extent) (reduceOutput, error) {
+func (p *program) reduceRuns(
+	ctx context.Context, store Store, s reduceInput, runs []extent, types map[string]rowTypes,
+) (reduceOutput, error) {
 	ctx, meter := newMeter(s.Work.withParams(ctx, store))
-	adapt := adapterOf(p.runKeys(), p.values)
-	if p.stream != nil {
-		adapt = func(*spill.Cursor) {}
-	}
-	m, done, err := mergeExtents(ctx, store, runs, adapt)
+	m, done, err := mergeExtents(ctx, store, runs, p.runAdapter(types, meter.notices.At("shuffle")))
 	defer done()
 	if err != nil {
 		return reduceOutput{}, err
@@ -127,7 +133,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 	w.SetSchemas(p.keys.schema, p.results.schema)
 	var counters Counters
 	if p.stream == nil {
-		err = p.reduceBuckets(ctx, s, m, w)
+		err = p.checked(meter.notices).reduceBuckets(ctx, s, m, w)
 		counters.BytesWritten = w.RawBytes
 	} else {
 		var records int64
@@ -148,7 +154,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats}, to.Commit(true)
+	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats, typesOf(p.keys, p.results)}, to.Commit(true)
 }
 
 // reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -44,6 +45,7 @@ type scanResult struct {
 	Cuts    map[string]fileCut `json:"cuts"` // by piece.fileID
 	Sampled bool               `json:"sampled"`
 	Keys    []weightedKey      `json:"keys"`
+	Order   string             `json:"order,omitempty"` // workspace.Order
 }
 
 // fileCut is the result of cutFile for one version of a file.
@@ -77,8 +79,13 @@ func (c fileCut) rangesFor(ctx context.Context, whole piece) []text.Range {
 
 // addScans adds the steps "list" and "scan". A scan may fail: the plan or a map task then meets the
 // same error, under the job's own rules for retries and tolerated failures.
-func addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
-	wrapped := sdk.Join(sdk.Into(in, func(in *planInput) *sourceSpec { return &in.List }))
+func (p *program) addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
+	fields := []sdk.Field[planInput]{sdk.Into(in, func(in *planInput) *sourceSpec { return &in.List })}
+	if p.order != nil {
+		order := sdk.Const(in, p.order.typeName())
+		fields = append(fields, sdk.Into(order, func(in *planInput) *string { return &in.Order }))
+	}
+	wrapped := sdk.Join(fields...)
 	return sdk.EachSettled(recast[[]planInput](sdk.Then(wrapped, plan, sdk.StepName(listStep))), plan,
 		sdk.StepName("scan"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: 250 * time.Millisecond, CrashLimit: 10}))
 }
@@ -88,9 +95,9 @@ func (pl *planner) mayScan() bool {
 }
 
 // listScans returns the inputs of the scan tasks.
-func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error) {
+func (p *program) listScans(ctx context.Context, in sourceSpec, order string) ([]split, error) {
 	pl, err := p.newPlanner(ctx, in, scanDir(ctx))
-	if err != nil || !pl.mayScan() {
+	if err != nil || !pl.mayScan() && !p.lacksOrder(order) {
 		return nil, err
 	}
 	pl.splitter.deferScans = true
@@ -110,6 +117,10 @@ func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error)
 		if pieces = slices.DeleteFunc(pieces, func(p piece) bool { return p.Scan == scanOrder{} }); len(pieces) > 0 {
 			scans = append(scans, pieces)
 		}
+	}
+	if p.lacksOrder(order) {
+		pl.work.Order = order
+		scans = append(scans, nil)
 	}
 	if len(scans) == 0 {
 		return nil, nil
@@ -135,7 +146,7 @@ func (p *program) scan(ctx context.Context, s split) error {
 	if err != nil {
 		return err
 	}
-	result := scanResult{Of: s.Scans, Cuts: map[string]fileCut{}}
+	result := scanResult{Of: s.Scans, Cuts: map[string]fileCut{}, Order: s.Work.Order}
 	for _, file := range pieces {
 		result.Sampled = result.Sampled || file.Scan.Places > 0
 		if file.Scan.Cut > 0 {
@@ -170,6 +181,7 @@ func readScans(ctx context.Context, store Store) (all scanResult, err error) {
 	all.Cuts = map[string]fileCut{}
 	for _, r := range results {
 		maps.Copy(all.Cuts, r.Cuts)
+		all.Order = cmp.Or(all.Order, r.Order)
 		all.Keys, all.Sampled = append(all.Keys, r.Keys...), all.Sampled || r.Sampled
 	}
 	// A partial sample of ordered input would lack whole ranges of keys.

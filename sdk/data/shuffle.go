@@ -111,16 +111,22 @@ func eachRun[T any](ctx context.Context, store Store, runs storedValue, visit fu
 	})
 }
 
-// extents returns the partition's buckets in each run.
-func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, _ error) {
-	err := eachRun(ctx, store, s.Runs, func(n int, r *struct{ Part Part }) error {
+// extents returns the partition's buckets in each run, and the runs' types by file name.
+func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, types map[string]rowTypes, _ error) {
+	type typedRun struct {
+		Part Part
+		rowTypes
+	}
+	types = map[string]rowTypes{}
+	err := eachRun(ctx, store, s.Runs, func(n int, r *typedRun) error {
 		if min(len(r.Part.Sizes), len(r.Part.Rows)) < s.To {
 			return fmt.Errorf("%s has fewer than %d buckets", r.Part.Name, s.To)
 		}
 		all = append(all[:n], extentOf(&r.Part, s.From, s.To))
+		types[r.Part.Name] = r.rowTypes
 		return nil
 	})
-	return all, err
+	return all, types, err
 }
 
 // run returns the whole description of one run.

@@ -180,7 +180,8 @@ func (i Items) MarshalJSON() ([]byte, error) {
 	if i.of == nil {
 		return json.Marshal(i.doc)
 	}
-	return json.Marshal(i.of)
+	doc, err := json.Marshal(i.of)
+	return withoutNotices(doc, i.of), err
 }
 
 // UnmarshalJSON reads a JSON array without decoding its elements.

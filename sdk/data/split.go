@@ -246,7 +246,10 @@ func (c *splitter) addTable(in Input) {
 		part := &in.Table.Parts[i]
 		for bucket, size := range part.Sizes {
 			if size > 0 {
-				c.add(piece{Format: in.Format, Side: in.Side, Part: part, Bucket: bucket, Size: size, Path: in.Table.Store}, size)
+				c.add(piece{
+					Format: in.Format, Side: in.Side, Part: part, Bucket: bucket, Size: size,
+					Path: in.Table.Store, rowTypes: in.Table.types(),
+				}, size)
 			}
 		}
 	}

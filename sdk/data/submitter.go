@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,13 +8,15 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
@@ -28,8 +29,6 @@ const (
 	maxSummaries = 16
 	// summarizedContents is of how many files a summary covers both ends, besides name and size.
 	summarizedContents = 64
-	// maxCheckedJobs is how many jobs of a family Await examines.
-	maxCheckedJobs = 16
 	// checkTimeout limits what the checks add to Submit and Await.
 	checkTimeout = 2 * time.Second
 )
@@ -123,43 +122,35 @@ func machineOf(path string) (name string) {
 }
 
 // checkResult implements link.CheckResult.
-func checkResult(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool) {
+func checkResult(ctx context.Context, client any, log *slog.Logger, job string, result any, hasData bool) {
 	if files, ok := result.(*[]File); ok && len(*files) > 0 && (*files)[0].Machine != "" {
 		f := (*files)[0]
 		if _, err := os.Stat(f.name()); errors.Is(err, fs.ErrNotExist) {
 			log.Warn("the job's output is on a worker's disk, not on this machine", "job", job, "machine", f.Machine, "file", f.Path)
 		}
 	}
-	if summarized && familyDiffers(ctx, client.(*sdk.Client), job) {
-		log.Warn("the workers' input files differ from those that the submitter saw, so the result may be partial or outdated; "+
-			"`fanfold logs` has the patterns", "job", job)
+	if !hasData && !holdsFiles(reflect.TypeOf(result)) { // other jobs are not worth a request
+		return
 	}
+	log = log.With("job", job)
+	total := familyCounters(ctx, client.(*sdk.Client), log, job, result)
+	if total.InputsDiffering > 0 {
+		log.Warn("the workers' input files differ from those that the submitter saw, " +
+			"so the result may be partial or outdated; `fanfold job logs` has the patterns")
+		total.InputsDiffering = 0
+	}
+	notice.Log(log, total.Notices())
 }
 
-// familyDiffers looks for a table with differing inputs in a job and its descendants. It ignores
-// errors, since the client may only be allowed to wait.
-func familyDiffers(ctx context.Context, c *sdk.Client, job string) bool {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	for jobs, i := []string{job}, 0; i < len(jobs); i++ {
-		status, err := c.Status(ctx, jobs[i])
-		if err != nil {
-			continue
-		}
-		for _, m := range mrstats.Find(status) {
-			var doc bytes.Buffer
-			var table struct{ Counters Counters }
-			if c.ReadStepResult(ctx, jobs[i], m.Finish.GetName(), &doc) == nil && json.Unmarshal(doc.Bytes(), &table) == nil &&
-				table.Counters.InputsDiffering > 0 {
-				return true
-			}
-		}
-		for child, err := range c.List(ctx, sdk.JobFilter{PartOf: jobs[i]}) {
-			if err != nil || len(jobs) == maxCheckedJobs {
-				break
-			}
-			jobs = append(jobs, child.GetId())
-		}
+// fileTypes caches holdsFiles, which every Await calls.
+var fileTypes sync.Map
+
+// holdsFiles reports whether the JSON of a type can contain a File.
+func holdsFiles(t reflect.Type) bool {
+	holds, ok := fileTypes.Load(t)
+	if !ok {
+		holds = t != nil && strings.Contains(jsontype.Shape(t), jsontype.Shape(reflect.TypeFor[File]()))
+		fileTypes.Store(t, holds)
 	}
-	return false
+	return holds.(bool)
 }

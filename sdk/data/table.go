@@ -2,6 +2,7 @@ package data
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,12 +10,11 @@ import (
 	"io/fs"
 	"iter"
 	"log/slog"
-	"runtime/debug"
 	"slices"
-	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
@@ -41,9 +41,9 @@ type Stored struct {
 	SkippedFile string `json:"skipped_file,omitempty"`
 	// Counters are the totals of the job's tasks.
 	Counters Counters `json:"counters,omitzero"`
-	// KeyType and ValueType name the encodings of the rows, for [Stored.Print]. A table of release
-	// 0.2 lacks them. To print it, set KeyType to string, int, uint, float32 or float64, and
-	// ValueType to one of those, bytes, []string, []int, none (for struct{}) or json (for the rest).
+	// KeyType and ValueType name the encodings of the rows, for readers with other types or none.
+	// A table of release 0.2 lacks them. To print it, set KeyType to string, int, uint, float32 or
+	// float64, and ValueType to one of those, bytes, []string, []int, none (for struct{}) or json.
 	KeyType   string `json:"key_type,omitempty"`
 	ValueType string `json:"value_type,omitempty"`
 }
@@ -71,7 +71,7 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) {
 		keys, values := keyCodec[K](), valueCodec[V]()
 		var row Row[K, V]
-		for c, err := range t.records(ctx, adapterOf(keys.untyped, values.untyped)) {
+		for c, err := range t.converted(ctx, keys.untyped, values.untyped) {
 			if err == nil {
 				err = errors.Join(keys.read(c.Key, &row.Key), values.read(c.Value, &row.Value))
 			}
@@ -96,6 +96,7 @@ func (t *Stored) unreadable(err error) error {
 
 // Source returns the table as the input of another MapReduce.
 func (t Table[K, V]) Source() Source[Row[K, V]] {
+	t.Counters.Noticed = nil // see withoutNotices
 	return Source[Row[K, V]]{Inputs: []Input{{Format: "table", Table: &t.Stored}}}
 }
 
@@ -114,28 +115,6 @@ func sourceOf(table sdk.Ref[*Stored]) sdk.Ref[sourceSpec] {
 	return sdk.Join(sdk.Into(table, func(s *sourceSpec) **Stored { return &s.Table }),
 		sdk.Into(sdk.Const(table, []Input{{Format: "table", Pattern: tablePlaceholder}}), func(s *sourceSpec) *[]Input { return &s.Inputs }))
 }
-
-// Lookup reads a small table into a map. With [PreparedParam], that is a broadcast join. It is an
-// error if a key has several rows. As in any Go map, a key that is a time must be looked up in UTC.
-func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	size := max(t.Bytes, t.Counters.BytesWritten) + t.Rows*int64(unsafe.Sizeof(Row[K, V]{}))
-	if size > min(maxLookupBytes, debug.SetMemoryLimit(-1)/3) {
-		return nil, sdk.Permanent(fmt.Errorf("the table needs %d MiB of memory in each task, too much for a lookup: use data.Join", size>>20))
-	}
-	all := make(map[K]V, min(max(t.Rows, 0), 1<<20))
-	for row, err := range t.All(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		before := len(all)
-		if all[row.Key] = row.Value; len(all) == before {
-			return nil, sdk.Permanent(fmt.Errorf("the table has several rows with the key %.100q: use data.Join", fmt.Sprint(row.Key)))
-		}
-	}
-	return all, nil
-}
-
-const maxLookupBytes = 1 << 30
 
 // Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted
 // after the last job that holds the table is purged.
@@ -171,6 +150,13 @@ func (t *Stored) remove(ctx context.Context) error {
 
 // sharedNotice explains why files were not deleted.
 const sharedNotice = "another cluster may hold the job's files; if it is permanently gone, call data.Forget"
+
+// converted yields the records in key order, in the encodings of the given codecs.
+//
+//go:noinline
+func (t *Stored) converted(ctx context.Context, keys, values *untypedCodec) iter.Seq2[*spill.Cursor, error] {
+	return t.records(ctx, adapterOf(keys, values, t.types(), notice.In(ctx).At("table")))
+}
 
 // records yields the stored records in key order.
 //
@@ -270,10 +256,12 @@ func (r *Reduction[In, K, V, Out]) Partial(ctx context.Context, c *sdk.Client, j
 func (p *program) partial(ctx context.Context, c *sdk.Client, job string) (Stored, error) {
 	if p.kind == kindMap {
 		runs, err := readPartial[run](ctx, c, job, "map")
-		return p.table(partsOf(runs, recordCounts{})), err
+		t, mixed := p.table(partsOf(runs, recordCounts{}))
+		return t, cmp.Or(err, mixed)
 	}
 	made, err := readPartial[reduceOutput](ctx, c, job, "reduce")
-	return p.table(made), err
+	t, mixed := p.table(made)
+	return t, cmp.Or(err, mixed)
 }
 
 func readPartial[T any](ctx context.Context, c *sdk.Client, job, step string) (results []T, err error) {
@@ -285,11 +273,12 @@ func readPartial[T any](ctx context.Context, c *sdk.Client, job, step string) (r
 }
 
 // table assembles the table from the results of the reduce tasks.
-func (p *program) table(made []reduceOutput) Stored {
-	t := Stored{Ordered: !p.reduces(), Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}
-	if p.stream != nil {
-		t.ValueType = lineType
+func (p *program) table(made []reduceOutput) (Stored, error) {
+	types, err := p.tableTypes(made)
+	if err != nil {
+		return Stored{}, err
 	}
+	t := Stored{Ordered: !p.reduces(), Parts: []Part{}, KeyType: types.KeyType, ValueType: types.ValueType}
 	for _, r := range made {
 		t.Counters.Add(r.Mapped)
 		t.Counters.Add(countersOf(r.Stats))
@@ -307,14 +296,19 @@ func (p *program) table(made []reduceOutput) Stored {
 			t.Parts = append(t.Parts, r.Part)
 		}
 	}
-	return t
+	// Only now is it known which fields no task has filled.
+	for _, n := range (Counters{Unfilled: t.Counters.Unfilled}).ValueNotices() {
+		t.Counters.Add(Counters{Noticed: map[string]int64{n.Name: 0}})
+	}
+	t.Counters.Unfilled = nil
+	return t, nil
 }
 
 // finish is the last task. It assembles the table and deletes the job's other files.
 func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, error) {
-	t := p.table(made)
-	if len(made) == 0 {
-		return t, nil
+	t, err := p.table(made)
+	if err != nil || len(made) == 0 {
+		return t, err
 	}
 	var checked Counters
 	for _, r := range made {
@@ -325,9 +319,7 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 	if err := made[0].Work.removeIntermediate(ctx, t.Parts); err != nil {
 		return t, err
 	}
-	for _, notice := range t.Counters.Notices() {
-		sdk.Log(ctx).Warn(notice.Name, "count", notice.Value)
-	}
+	notice.Log(sdk.Log(ctx), t.Counters.Notices())
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts))
 	return t, nil
 }

@@ -30,6 +30,8 @@ type workspace struct {
 	Params    storedValue  `json:"params,omitzero"`     // paramValues
 	Scanned   bool         `json:"scanned,omitempty"`   // scanDir may have files
 	Differing int64        `json:"differing,omitempty"` // Counters.InputsDiffering
+	// Order is planInput.Order, if the worker that listed the input lacked that order.
+	Order string `json:"order,omitempty" fanfold:"shapeless"`
 }
 
 // marker is a file that the plan task writes. Other tasks look for it to verify that they reach the

@@ -32,6 +32,12 @@ type Counters struct {
 	CellsReadAsZero  int64 `json:"cells_read_as_zero,omitempty"` // text such as n/a in a field that cannot be nil
 	RecordsUnmatched int64 `json:"records_unmatched,omitempty"`  // JSON documents without any of the struct's fields
 	InputsDiffering  int64 `json:"inputs_differing,omitempty"`   // patterns that matched other files for the submitter
+
+	// Noticed has the notices about values, each with the number of times that it applied, or 0.
+	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
+	// Unfilled has, for each type that JSON was read into, the fields that no document has. Add keeps
+	// only those that no task has filled. In a table they have become part of Noticed.
+	Unfilled map[string][]string `json:"unfilled,omitempty" fanfold:"shapeless"`
 }
 
 // Add adds other counters to c. A user's counter stops at the limits of int64; its job fails then.
@@ -49,6 +55,7 @@ func (c *Counters) Add(other Counters) {
 	c.CellsReadAsZero += other.CellsReadAsZero
 	c.RecordsUnmatched += other.RecordsUnmatched
 	c.InputsDiffering = max(c.InputsDiffering, other.InputsDiffering) // every split has the job's number
+	c.addNotices(other)
 	if c.User == nil && len(other.User) > 0 {
 		c.User = map[string]int64{}
 	}
@@ -84,7 +91,7 @@ func (c Counters) List() []Counter {
 		{Name: "records written", Value: c.RecordsWritten},
 		{Name: "bytes written", Value: c.BytesWritten, Bytes: true},
 	}
-	list = append(list, c.Notices()...)
+	list = append(list, c.inputNotices()...)
 	for _, name := range slices.Sorted(maps.Keys(c.User)) {
 		list = append(list, Counter{Name: name, Value: c.User[name], User: true})
 	}
@@ -98,15 +105,4 @@ type Task struct {
 	Worker    string   `json:"worker,omitempty"`
 	StartedMS int64    `json:"started_ms,omitempty"` // Unix time on the worker's clock
 	TookMS    int64    `json:"took_ms,omitempty"`
-}
-
-// Notices returns those counters of ignored or doubtful input that are not 0.
-func (c Counters) Notices() []Counter {
-	return slices.DeleteFunc([]Counter{
-		{Name: "system files ignored", Value: c.FilesIgnored},
-		{Name: "blank or title lines ignored", Value: c.LinesIgnored},
-		{Name: "cells such as n/a read as zero", Value: c.CellsReadAsZero},
-		{Name: "documents that match no field", Value: c.RecordsUnmatched},
-		{Name: "inputs that differ from the submitter's", Value: c.InputsDiffering},
-	}, func(counter Counter) bool { return counter.Value == 0 })
 }

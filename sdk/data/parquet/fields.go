@@ -93,6 +93,11 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 	if format.Opaque(t) {
 		return nil, fmt.Errorf("%s cannot be read into %v, which has no exported fields", cmp.Or(n.path, "a row"), t)
 	}
+	for _, f := range format.Unreadable(t) {
+		if column, err := n.child(f.Name); column != nil || err != nil {
+			r.unread = append(r.unread, f)
+		}
+	}
 	type step struct {
 		decode decoder
 		offset uintptr

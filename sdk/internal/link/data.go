@@ -14,8 +14,8 @@ var (
 	// ExampleOf returns an example input for a type of that package, or "".
 	ExampleOf func(reflect.Type) string
 	// CheckResult logs the warnings about a job that an *sdk.Client has awaited. result points to its
-	// result, and summarized reports that the job may have a summary.
-	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool)
+	// result, and hasData reports that its input or result can hold a source or a table.
+	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, hasData bool)
 )
 
 // Package sdk sets these.

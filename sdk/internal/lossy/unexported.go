@@ -27,7 +27,7 @@ func Unexported(t reflect.Type) (fields []string) {
 				case f.Tag.Get("json") == "-" || f.Name == "_":
 				case f.IsExported() || embedded(f) != nil:
 					visit(f.Type)
-				case isData(f.Type) && !isMessage(t):
+				case HoldsData(t, f):
 					fields = append(fields, t.String()+"."+f.Name)
 				}
 			}
@@ -35,6 +35,11 @@ func Unexported(t reflect.Type) (fields []string) {
 	}
 	visit(t)
 	return fields
+}
+
+// HoldsData reports whether a field of a struct may hold data, by the rules of [Unexported].
+func HoldsData(owner reflect.Type, f reflect.StructField) bool {
+	return f.Tag.Get("json") != "-" && f.Name != "_" && isData(f.Type) && (f.IsExported() || !isMessage(owner))
 }
 
 func isData(t reflect.Type) bool {

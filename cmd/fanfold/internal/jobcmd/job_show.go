@@ -36,6 +36,10 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 			if len(reports) > 0 {
 				members["mapreduce"] = reports
 			}
+			exported := exportNotices(cmd.Context(), a, client, job)
+			if len(exported.Noticed) > 0 {
+				members["export"] = exported
+			}
 			if len(journals) > 0 {
 				members["journals"] = journals
 			}
@@ -46,6 +50,10 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 				}
 				for _, report := range reports {
 					mapReduceRows(rows, report)
+				}
+				if len(exported.Noticed) > 0 {
+					rows.Add()
+					noticeRows(rows, exported)
 				}
 			})
 		})

@@ -49,6 +49,25 @@ func mapReduceReports(ctx context.Context, a *cli.App, client *apiclient.Client,
 	return reports
 }
 
+// exportNotices returns the notices about a job's output files, as far as it can read them.
+func exportNotices(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) mrstats.Counters {
+	result := newTracker(client, job.GetNamespace(), job.GetId()).Result
+	notices, err := mrstats.ExportNotices(job, func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })
+	if err != nil {
+		fmt.Fprintf(a.Err, "note: cannot read the notices of the output: %v\n", err)
+	}
+	return notices
+}
+
+func noticeRows(rows *output.Rows, c mrstats.Counters) {
+	for _, notice := range c.ValueNotices() {
+		if notice.Value > 0 {
+			notice.Name += fmt.Sprintf(" (count %d)", notice.Value)
+		}
+		rows.Add("notice", notice.Name)
+	}
+}
+
 func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
@@ -58,8 +77,10 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 		}
 	}
 	if r.Counters.InputsDiffering > 0 {
-		rows.Add("warning", "the workers' input files differ from those that the submitter saw: `fanfold logs` has the patterns")
+		rows.Add("warning", "the workers' input files differ from those that the submitter saw: "+
+			"`fanfold job logs` has the patterns")
 	}
+	noticeRows(rows, r.Counters)
 	if r.Incomplete {
 		rows.Add("note", "some tasks are not counted: their results are encoded, too many, or from release 0.2")
 	}

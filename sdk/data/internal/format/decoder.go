@@ -44,6 +44,13 @@ type Decoder struct {
 	HeaderWarning string
 	// LinesIgnored, CellsReadAsZero and RecordsUnmatched are as in data.Counters.
 	LinesIgnored, CellsReadAsZero, RecordsUnmatched int64
+	// Unread lists the fields whose CSV columns are not read.
+	Unread []Omitted
+	// Rounded is set once a JSON number has changed to fit a float. It needs RawStrings, as only
+	// stored numbers are exact.
+	Rounded bool
+	// SawNull is set once a JSON null has been read into something other than a pointer or an any.
+	SawNull bool
 
 	arena   []byte // room for the next strings
 	scratch []byte
@@ -52,6 +59,7 @@ type Decoder struct {
 	zone    *time.Location // of the last time with an offset
 	offset  int
 
+	structs    []structUse
 	lastType   reflect.Type
 	lastJSON   jsonFunc
 	lastFields []Field // nil unless lastType points to a struct

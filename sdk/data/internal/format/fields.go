@@ -82,10 +82,7 @@ func visibleFields(t reflect.Type) []Field {
 func appendFields(all []Field, t reflect.Type, at []int, parents []reflect.Type) []Field {
 	for i := range t.NumField() {
 		f := t.Field(i)
-		inner := f.Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
+		inner := indirect(f.Type)
 		embedded := f.Anonymous && inner.Kind() == reflect.Struct
 		tag := f.Tag.Get("json")
 		if tag == "-" || !f.IsExported() && !embedded {

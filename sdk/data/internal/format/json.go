@@ -151,13 +151,14 @@ func (c jsonCompiler) compile(t reflect.Type) jsonFunc {
 func (d *Decoder) unexpected(i int, want string) (int, error) {
 	end, err := d.skip(i)
 	if err != nil || d.doc[i] == 'n' {
+		d.SawNull = true
 		return end, err
 	}
-	return 0, fmt.Errorf("expected %s, found %.80s", want, printable(d.doc[i:min(end, i+320)]))
+	return 0, fmt.Errorf("expected %s, found %.80s", want, Printable(d.doc[i:min(end, i+320)]))
 }
 
-// printable replaces unprintable characters, so that JSON can appear in a message without quoting.
-func printable(text []byte) []byte {
+// Printable replaces unprintable characters, so that JSON can appear in a message without quoting.
+func Printable(text []byte) []byte {
 	return bytes.Map(func(r rune) rune {
 		if strconv.IsPrint(r) {
 			return r
@@ -176,6 +177,9 @@ func (n *number) decode(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	}
 	if err := n.set(d.doc[i:end], to); err != nil {
 		return 0, n.describe(d.doc[i:end], err)
+	}
+	if d.RawStrings && n.float && n.rounded(d.doc[i:end], to) {
+		d.Rounded = true
 	}
 	return end, nil
 }
@@ -273,4 +277,4 @@ func (d *Decoder) name(from, to int, plain bool) (_ string, err error) {
 }
 
 // displayName truncates and sanitizes a name from a file for use in a message.
-func displayName(name string) string { return string(printable([]byte(name[:min(len(name), 80)]))) }
+func displayName(name string) string { return string(Printable([]byte(name[:min(len(name), 80)]))) }

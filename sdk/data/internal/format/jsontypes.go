@@ -14,28 +14,41 @@ type jsonField struct {
 	decode jsonFunc
 	// bit marks the field in the set of those whose exact name was seen. It is 0 after the 64th
 	// field.
-	bit uint64
+	bit    uint64
+	number int // its index in jsonStruct.all
+	// omitted is set for a field that cannot be read. Its member is noted and skipped.
+	omitted *Omitted
 }
 
 // jsonStruct finds fields by the length of their names, which is faster than hashing each name of
 // a document and rules out most members that are not read.
 type jsonStruct struct {
+	typ      reflect.Type
 	all      []*jsonField
 	byLength [32][]*jsonField
 }
 
 func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
-	s := new(jsonStruct)
+	s := &jsonStruct{typ: t}
 	for i, f := range Fields(t) {
 		field := &jsonField{Field: f, decode: c.of(f.Type), bit: 1 << i}
 		if f.Quoted {
 			field.decode = quoted(f.Type, field.decode)
 		}
-		s.all = append(s.all, field)
-		slot := &s.byLength[len(f.Name)%len(s.byLength)]
-		*slot = append(*slot, field)
+		s.add(field)
+	}
+	skip := func(d *Decoder, i int, _ unsafe.Pointer) (int, error) { return d.skip(i) }
+	for _, f := range Unreadable(t) {
+		s.add(&jsonField{Field: Field{Name: f.Name}, decode: skip, omitted: &f})
 	}
 	return s.decode
+}
+
+func (s *jsonStruct) add(f *jsonField) {
+	f.number = len(s.all)
+	s.all = append(s.all, f)
+	slot := &s.byLength[len(f.Name)%len(s.byLength)]
+	*slot = append(*slot, f)
 }
 
 func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, error) {
@@ -43,6 +56,7 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 		return d.unexpected(i, "an object")
 	}
 	var seen uint64
+	met := d.metOf(s)
 	return d.members(i, func(from, to int, plain bool, i int) (end int, err error) {
 		name := d.doc[from:to]
 		candidates := s.byLength[uint(len(name))%uint(len(s.byLength))]
@@ -59,6 +73,7 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 		if exact {
 			seen |= f.bit
 		}
+		met[f.number] = true
 		if end, err = f.decode(d, i, f.In(record)); err != nil {
 			return 0, within(f.Name, err)
 		}

@@ -2,6 +2,7 @@ package format
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -81,6 +82,16 @@ func (n *number) setFloat(text []byte, to unsafe.Pointer) error {
 		*(*float64)(to) = f
 	}
 	return nil
+}
+
+// rounded reports whether setFloat has stored another number than the integer or float64 in text.
+func (n *number) rounded(text []byte, at unsafe.Pointer) bool {
+	stored := reflect.NewAt(n.typ, at).Elem().Float()
+	if !bytes.ContainsAny(text, ".eEIN") {
+		return strconv.FormatFloat(stored, 'f', 0, 64) != view(text)
+	}
+	exact, _ := strconv.ParseFloat(view(text), 64)
+	return cmp.Compare(stored, exact) != 0
 }
 
 func (n *number) describe(text []byte, err error) error {

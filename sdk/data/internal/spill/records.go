@@ -168,10 +168,11 @@ type Cursor struct {
 	// left is the unread part of raw.
 	left []byte
 
-	// The reader may set Invalid to make the next bucket fail, and Convert to re-encode every value.
-	Invalid              error
-	Convert              func(to, value []byte) ([]byte, error)
-	converted, rewritten []byte
+	// The reader may set Invalid to make the next bucket fail, Convert to re-encode every value, and
+	// ConvertKey to re-encode every key in a way that keeps their order.
+	Invalid                            error
+	Convert, ConvertKey                func(to, stored []byte) ([]byte, error)
+	convertedKey, converted, rewritten []byte
 
 	// Key and Value are those of the current record, and are valid until the cursor advances.
 	// Prefix holds the first eight bytes of Key, which decide most comparisons.
@@ -244,22 +245,32 @@ func (c *Cursor) next() error {
 	c.Prefix = prefixOf(c.Key)
 	c.left = c.left[whole:]
 	c.rows--
-	if c.Convert != nil {
+	if c.Convert != nil || c.ConvertKey != nil {
 		return c.ConvertRecord()
 	}
 	return nil
 }
 
-// ConvertRecord re-encodes the current record with Convert. next calls it for every record.
+// ConvertRecord re-encodes the current record. next calls it for every record.
 func (c *Cursor) ConvertRecord() (err error) {
-	if c.converted, err = c.Convert(c.converted[:0], c.Value); err != nil {
-		return err
+	if c.ConvertKey != nil {
+		if c.convertedKey, err = c.ConvertKey(c.convertedKey[:0], c.Key); err != nil {
+			return err
+		}
+		c.Key = c.convertedKey
+		c.Prefix = prefixOf(c.Key)
 	}
-	if size := len(c.Key) + len(c.converted); size > maxRecord {
+	if c.Convert != nil {
+		if c.converted, err = c.Convert(c.converted[:0], c.Value); err != nil {
+			return err
+		}
+		c.Value = c.converted
+	}
+	if size := len(c.Key) + len(c.Value); size > maxRecord {
 		return errTooLarge(size)
 	}
-	c.rewritten = appendRecord(c.rewritten[:0], c.Key, c.converted)
-	c.Value, c.Record = c.converted, c.rewritten
+	c.rewritten = appendRecord(c.rewritten[:0], c.Key, c.Value)
+	c.Record = c.rewritten
 	return nil
 }
 

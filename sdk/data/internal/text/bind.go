@@ -91,6 +91,9 @@ func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
 	switch {
 	case record.Kind() == reflect.Struct:
 		err = b.bindStruct(c.source.Name(), record)
+		c.Decoder.Unread = slices.DeleteFunc(format.Unreadable(record), func(f format.Omitted) bool {
+			return len(b.find(f.Name)) == 0
+		})
 	case !record.ConvertibleTo(textMap):
 		err = fmt.Errorf("a CSV row is read into a struct or a map[string]string, not into %v", record)
 	case len(c.names) == 0:
@@ -105,8 +108,11 @@ func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
 	}
 	if len(b.duplicates) > 0 {
 		slices.Sort(b.duplicates)
-		problem := fmt.Sprintf("the header has column %.200s more than once", strings.Join(slices.Compact(b.duplicates), ", "))
+		names := fmt.Sprintf("%.200s", strings.Join(slices.Compact(b.duplicates), ", "))
+		problem := "the header has column " + names + " more than once"
 		const advice = "give the columns distinct names with ReadOptions.Columns"
+		duplicate := format.Omitted{Path: "a column " + names, Reason: "another has the same name: " + advice}
+		c.Decoder.Unread = append(c.Decoder.Unread, duplicate)
 		switch {
 		case c.Decoder.StrictHeader:
 			return nil, HeaderError{errors.New(problem + ": " + advice)}

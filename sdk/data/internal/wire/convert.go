@@ -89,6 +89,10 @@ func appendFloat(to []byte, f float64) []byte {
 	if math.IsInf(f, 0) {
 		return append(to, map[bool]string{true: "Infinity", false: "-Infinity"}[f > 0]...)
 	}
+	// The shortest form of a large number ends in zeros, and would become another integer.
+	if size := math.Abs(f); size >= 1<<53 && size <= 1<<64 {
+		return append(strconv.AppendFloat(to, f, 'f', 0, 64), ".0"...)
+	}
 	return strconv.AppendFloat(to, f, 'g', -1, 64)
 }
 

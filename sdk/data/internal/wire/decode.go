@@ -6,20 +6,32 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
+	"strings"
 	"time"
 	"unsafe"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
 var errMalformed = errors.New("the stored value does not fit its type")
 
+// ErrRange marks a stored integer that the reader's narrower type cannot hold.
+var ErrRange = errors.New("is out of range")
+
+// OutOfRange returns an ErrRange, which no retry can fix.
+func OutOfRange[T int64 | uint64](stored T, to reflect.Type) error {
+	return sdk.Permanent(fmt.Errorf("the stored %T %d %w for %v", stored, stored, ErrRange, to))
+}
+
 // source holds the unread bytes of an encoded value. After an error, all reads return zeros.
 type source struct {
-	rest  []byte
-	err   error
-	depth int
+	rest   []byte
+	err    error
+	blamed bool // err names a field
+	depth  int
 	// For the conversion to JSON: key is set if rest has the key encoding, and printing if the
 	// output is for a Printer.
 	key, printing bool
@@ -28,6 +40,14 @@ type source struct {
 func (s *source) fail(err error) {
 	if s.err == nil && err != nil {
 		s.rest, s.err = nil, err
+	}
+}
+
+// blame adds the name of the innermost field to the error.
+func (s *source) blame(field string) {
+	if !s.blamed {
+		s.blamed = true
+		s.err = fmt.Errorf("field %s: %w", strings.TrimLeft(field, "@!"), s.err)
 	}
 }
 
@@ -98,13 +118,13 @@ func (n *Type) read(s *source, p unsafe.Pointer) {
 		i := s.varint()
 		format.StoreInteger(p, n.size, uint64(i))
 		if Signed(p, n.size) != i {
-			s.fail(errMalformed)
+			s.fail(OutOfRange(i, n.typ))
 		}
 	case kindUint:
 		u := s.uvarint()
 		format.StoreInteger(p, n.size, u)
 		if Unsigned(p, n.size) != u {
-			s.fail(errMalformed)
+			s.fail(OutOfRange(u, n.typ))
 		}
 	case kindFloat32:
 		*(*uint32)(p) = binary.LittleEndian.Uint32(s.take(4))
@@ -122,6 +142,10 @@ func (n *Type) read(s *source, p unsafe.Pointer) {
 		}
 		for i := range n.fields {
 			n.fields[i].read(s, unsafe.Add(p, n.fields[i].offset))
+			if s.err != nil {
+				s.blame(n.fields[i].name)
+				return
+			}
 		}
 	default:
 		s.depth++

@@ -143,6 +143,28 @@ func init() {
 	}
 }
 
+// KeepsTypes reports whether the content of an interface, which has no cycle, comes back with the
+// same types.
+func KeepsTypes(v any) bool {
+	switch v := v.(type) {
+	case nil:
+		return true
+	case []any:
+		return !slices.ContainsFunc(v, func(element any) bool { return !KeepsTypes(element) })
+	case map[string]any:
+		for _, member := range v {
+			if !KeepsTypes(member) {
+				return false
+			}
+		}
+	}
+	return dynamicIndex(reflect.TypeOf(v)) >= 0
+}
+
+func dynamicIndex(t reflect.Type) int {
+	return slices.IndexFunc(dynamic, func(d *Type) bool { return d.typ == t })
+}
+
 func (n *Type) appendAny(to []byte, p unsafe.Pointer, depth int) ([]byte, error) {
 	v := reflect.NewAt(n.typ, p).Elem()
 	if v.IsNil() {
@@ -152,7 +174,7 @@ func (n *Type) appendAny(to []byte, p unsafe.Pointer, depth int) ([]byte, error)
 		return to, fmt.Errorf("a value in the interface %v cannot be read back: use a concrete type", n.typ)
 	}
 	v = v.Elem()
-	if i := slices.IndexFunc(dynamic, func(d *Type) bool { return d.typ == v.Type() }); i >= 0 {
+	if i := dynamicIndex(v.Type()); i >= 0 {
 		held := reflect.New(v.Type())
 		held.Elem().Set(v)
 		return dynamic[i].append(append(to, byte(i+2)), held.UnsafePointer(), depth)

@@ -44,6 +44,29 @@ func (n *Type) checkKey(outer []*Type) error {
 	return nil
 }
 
+// Marshaler returns a type within a key that is compared by the output of its marshaler, or nil.
+func (n *Type) Marshaler() reflect.Type { return n.findInKey(kindJSON, kindBinary) }
+
+// EqualsLikeGo reports whether two keys have equal bytes exactly if they are ==.
+func (n *Type) EqualsLikeGo() bool {
+	return n.findInKey(kindJSON, kindBinary, kindPointer, kindTime, kindFloat32, kindFloat64) == nil
+}
+
+func (n *Type) findInKey(kinds ...kind) reflect.Type {
+	if slices.Contains(kinds, n.kind) {
+		return n.typ
+	}
+	if n.elem != nil {
+		return n.elem.findInKey(kinds...)
+	}
+	for _, f := range n.fields {
+		if found := f.findInKey(kinds...); found != nil {
+			return found
+		}
+	}
+	return nil
+}
+
 // AppendKey encodes the key at p.
 func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 	switch n.kind {
@@ -120,13 +143,13 @@ func (n *Type) readKey(s *source, p unsafe.Pointer) {
 		u := binary.BigEndian.Uint64(s.take(8)) ^ 1<<63
 		format.StoreInteger(p, n.size, u)
 		if Signed(p, n.size) != int64(u) {
-			s.fail(errMalformed)
+			s.fail(OutOfRange(int64(u), n.typ))
 		}
 	case kindUint:
 		u := binary.BigEndian.Uint64(s.take(8))
 		format.StoreInteger(p, n.size, u)
 		if Unsigned(p, n.size) != u {
-			s.fail(errMalformed)
+			s.fail(OutOfRange(u, n.typ))
 		}
 	case kindFloat32:
 		*(*float32)(p) = float32(FromOrderedBits(binary.BigEndian.Uint64(s.take(8))))
@@ -149,6 +172,10 @@ func (n *Type) readKey(s *source, p unsafe.Pointer) {
 	}
 	for _, f := range n.fields {
 		f.readKey(s, unsafe.Add(p, f.offset))
+		if s.err != nil {
+			s.blame(f.name)
+			return
+		}
 	}
 }
 

@@ -85,6 +85,13 @@ func marshals(t reflect.Type) bool {
 	return (has[json.Marshaler](t) || has[encoding.TextMarshaler](t)) && (has[json.Unmarshaler](t) || has[encoding.TextUnmarshaler](t))
 }
 
+func marshalsBinary(t reflect.Type) bool {
+	return format.Opaque(t) && has[encoding.BinaryMarshaler](t) && has[encoding.BinaryUnmarshaler](t)
+}
+
+// UsesMethods reports whether a type is stored through its methods, not field by field.
+func UsesMethods(t reflect.Type) bool { return marshals(t) || marshalsBinary(t) }
+
 func (c compiler) of(t reflect.Type) (_ *Type, err error) {
 	if known := c[t]; known != nil {
 		return known, nil
@@ -96,7 +103,7 @@ func (c compiler) of(t reflect.Type) (_ *Type, err error) {
 		n.kind = kindTime
 	case marshals(t):
 		n.kind = kindJSON
-	case format.Opaque(t) && has[encoding.BinaryMarshaler](t) && has[encoding.BinaryUnmarshaler](t):
+	case marshalsBinary(t):
 		n.kind = kindBinary
 	case format.Opaque(t) && t.Size() > 0:
 		delete(c, t)
@@ -142,22 +149,9 @@ func (c compiler) of(t reflect.Type) (_ *Type, err error) {
 
 func (c compiler) fieldsOf(t reflect.Type) (fields []field, _ error) {
 	for f := range t.Fields() {
-		tag, inner := f.Tag.Get("json"), f.Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
-		name, _, _ := strings.Cut(tag, ",")
-		embedded := f.Anonymous && name == "" && inner.Kind() == reflect.Struct && !marshals(inner)
-		name = url.QueryEscape(cmp.Or(name, f.Name))
-		switch {
-		case tag == "-", f.Name == "_", embedded && format.Opaque(inner): // such as a mutex
+		name := storedName(f)
+		if name == "" {
 			continue
-		case embedded:
-			name = "@" + name
-		case !f.IsExported() && !plain(f.Type, 0):
-			continue
-		case !f.IsExported():
-			name = "!" + name
 		}
 		n, err := c.of(f.Type)
 		if err != nil {
@@ -166,6 +160,31 @@ func (c compiler) fieldsOf(t reflect.Type) (fields []field, _ error) {
 		fields = append(fields, field{name, f.Offset, n})
 	}
 	return fields, nil
+}
+
+// Stores reports whether a field of a struct is part of its encoding.
+func Stores(f reflect.StructField) bool { return storedName(f) != "" }
+
+// storedName returns the name of a field in the schema, or "" if it is not stored.
+func storedName(f reflect.StructField) string {
+	tag, inner := f.Tag.Get("json"), f.Type
+	if inner.Kind() == reflect.Pointer {
+		inner = inner.Elem()
+	}
+	name, _, _ := strings.Cut(tag, ",")
+	embedded := f.Anonymous && name == "" && inner.Kind() == reflect.Struct && !marshals(inner)
+	name = url.QueryEscape(cmp.Or(name, f.Name))
+	switch {
+	case tag == "-", f.Name == "_", embedded && format.Opaque(inner): // such as a mutex
+		return ""
+	case embedded:
+		return "@" + name
+	case f.IsExported():
+		return name
+	case plain(f.Type, 0):
+		return "!" + name
+	}
+	return ""
 }
 
 // plain reports whether an unexported field of type t holds plain data, as opposed to a reference

@@ -1,0 +1,101 @@
+package mrstats
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Notices are limited because the result of every task carries them through the cluster's log.
+const (
+	maxNotices     = 32
+	maxRecordTypes = 256
+)
+
+const tooManyNotices = "there are more notices than a job keeps"
+
+// Notices returns what the job has ignored, lost or may have misread: the counters of doubtful input
+// that are not 0, and then the ValueNotices.
+func (c Counters) Notices() []Counter { return append(c.inputNotices(), c.ValueNotices()...) }
+
+func (c Counters) inputNotices() []Counter {
+	return slices.DeleteFunc([]Counter{
+		{Name: "system files ignored", Value: c.FilesIgnored},
+		{Name: "blank or title lines ignored", Value: c.LinesIgnored},
+		{Name: "cells such as n/a read as zero", Value: c.CellsReadAsZero},
+		{Name: "documents that match no field", Value: c.RecordsUnmatched},
+		{Name: "inputs that differ from the submitter's", Value: c.InputsDiffering},
+	}, func(counter Counter) bool { return counter.Value == 0 })
+}
+
+// ValueNotices returns the notices that List leaves out. Each Name is a sentence with names from the
+// job's code and data: escape it for display. Value is 0 for a notice that counts nothing.
+func (c Counters) ValueNotices() (list []Counter) {
+	for _, record := range slices.Sorted(maps.Keys(c.Unfilled)) {
+		if fields := c.Unfilled[record]; len(fields) > 0 {
+			list = append(list, Counter{Name: fmt.Sprintf("%s: no document has a value for %s: "+
+				"correct the name with a json tag, or add omitempty", record, strings.Join(fields, ", "))})
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(c.Noticed)) {
+		list = append(list, Counter{Name: text, Value: c.Noticed[text]})
+	}
+	return list
+}
+
+func (c *Counters) addNotices(other Counters) {
+	for _, text := range slices.Sorted(maps.Keys(other.Noticed)) {
+		c.addNotice(text, other.Noticed[text])
+	}
+	for record, fields := range other.Unfilled {
+		if known, ok := c.Unfilled[record]; ok {
+			filled := func(field string) bool { return !slices.Contains(known, field) }
+			fields = slices.DeleteFunc(slices.Clone(fields), filled)
+		} else if len(c.Unfilled) >= maxRecordTypes {
+			c.addNotice(tooManyNotices, 0)
+			continue
+		}
+		if c.Unfilled == nil {
+			c.Unfilled = map[string][]string{}
+		}
+		c.Unfilled[record] = fields
+	}
+}
+
+func (c *Counters) addNotice(text string, n int64) {
+	if c.Noticed == nil {
+		c.Noticed = map[string]int64{}
+	}
+	if _, known := c.Noticed[text]; known || len(c.Noticed) < maxNotices {
+		c.Noticed[text] += n
+	} else {
+		c.Noticed[tooManyNotices] = 0
+	}
+}
+
+// ExportNotices returns the notices of the tasks that have written a job's output files. It fails
+// only if results does.
+func ExportNotices(job *apiv1.JobStatus, results Results) (total Counters, _ error) {
+	for _, step := range job.GetSteps() {
+		name, writes := strings.CutSuffix(step.GetTask(), ".write")
+		begins := func(s *apiv1.StepStatus) bool { return s.GetTask() == name+".begin" }
+		if !writes || step.GetSucceeded() == 0 || step.GetTotal() > maxResults ||
+			!slices.ContainsFunc(job.GetSteps(), begins) {
+			continue
+		}
+		doc, err := results(step)
+		if err != nil {
+			return total, err
+		}
+		var tasks []struct{ Noticed map[string]int64 }
+		_ = json.Unmarshal(doc, &tasks) // a codec may have encoded them
+		for _, task := range tasks {
+			total.addNotices(Counters{Noticed: task.Noticed})
+		}
+	}
+	return total, nil
+}

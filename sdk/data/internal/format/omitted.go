@@ -1,0 +1,125 @@
+package format
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
+)
+
+// Omitted is a field with data that an encoding leaves out, although no tag asks for that.
+type Omitted struct {
+	Name   string // that its column would have
+	Path   string // as from PathOf
+	Index  []int
+	Reason string // with the remedy
+}
+
+// OmittedFrom returns the fields of a struct that are not among the carried ones.
+func OmittedFrom(t reflect.Type, carried []Field) (omitted []Omitted) {
+	var visit func(at []int, parents []reflect.Type)
+	visit = func(at []int, parents []reflect.Type) {
+		owner := parents[len(parents)-1]
+		for f := range owner.Fields() {
+			index := slices.Concat(at, f.Index)
+			below := slices.IndexFunc(carried, func(c Field) bool {
+				return len(c.Index) >= len(index) && slices.Equal(c.Index[:len(index)], index)
+			})
+			inner := indirect(f.Type)
+			switch {
+			case !lossy.HoldsData(owner, f), below >= 0 && len(carried[below].Index) == len(index):
+			case below >= 0, f.Anonymous && inner.Kind() == reflect.Struct && !Opaque(inner):
+				if !slices.Contains(parents, inner) {
+					visit(index, append(slices.Clip(parents), inner))
+				}
+			default:
+				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+				omitted = append(omitted, Omitted{
+					Name: cmp.Or(name, f.Name), Path: PathOf(t, index), Index: index, Reason: whyOmitted(t, index),
+				})
+			}
+		}
+	}
+	visit(nil, []reflect.Type{t})
+	return omitted
+}
+
+func whyOmitted(t reflect.Type, index []int) string {
+	f := t.FieldByIndex(index)
+	if !f.IsExported() {
+		return `it is unexported: export it, or tag it json:"-"`
+	}
+	if inner := indirect(f.Type); Opaque(inner) && (f.Anonymous || !unmarshals(inner)) {
+		return "its type exports no field: make it a named field with MarshalJSON and UnmarshalJSON"
+	}
+	return "its name is ambiguous or hidden: give it another with a json tag, or name the embedded struct"
+}
+
+func indirect(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
+
+// PathOf names a field of a struct for a message, as in Sale.Person.ID.
+func PathOf(t reflect.Type, index []int) string {
+	path, _, _ := strings.Cut(t.Name(), "[")
+	for n := range index {
+		path += "." + t.FieldByIndex(index[:n+1]).Name
+	}
+	return strings.TrimPrefix(path, ".")
+}
+
+// Unreadable returns the fields of a struct whose columns, if a file has them, reach no field at all.
+func Unreadable(t reflect.Type) []Omitted {
+	fields := Fields(t)
+	return slices.DeleteFunc(OmittedFrom(t, fields), func(o Omitted) bool {
+		return slices.ContainsFunc(fields, func(f Field) bool { return strings.EqualFold(f.Name, o.Name) })
+	})
+}
+
+// FieldUse says how the JSON objects that a Decoder has read fit one struct type.
+type FieldUse struct {
+	Type     reflect.Type
+	Unfilled []string  // fields that no object has, except optional ones
+	Unread   []Omitted // unreadable fields that an object has
+}
+
+// structUse records which members a Decoder has met for a struct type.
+type structUse struct {
+	of  *jsonStruct
+	met []bool // by jsonField.number
+}
+
+// metOf returns structUse.met. A record has few struct types, so a search is faster than a map.
+func (d *Decoder) metOf(s *jsonStruct) []bool {
+	for i := range d.structs {
+		if d.structs[i].of == s {
+			return d.structs[i].met
+		}
+	}
+	met := make([]bool, len(s.all))
+	d.structs = append(d.structs, structUse{of: s, met: met})
+	return met
+}
+
+// FieldUse describes each struct type that the decoder has read an object into.
+func (d *Decoder) FieldUse() (all []FieldUse) {
+	for _, s := range d.structs {
+		t := s.of.typ
+		use := FieldUse{Type: t}
+		for i, f := range s.of.all {
+			switch {
+			case f.omitted != nil && s.met[i]:
+				use.Unread = append(use.Unread, *f.omitted)
+			case f.omitted == nil && !s.met[i] && !f.Optional && lossy.HoldsData(t, t.FieldByIndex(f.Index)):
+				use.Unfilled = append(use.Unfilled, f.Name)
+			}
+		}
+		all = append(all, use)
+	}
+	return all
+}

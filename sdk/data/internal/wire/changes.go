@@ -1,0 +1,112 @@
+package wire
+
+import (
+	"cmp"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+)
+
+// Changes describes what the conversion of a stored type to a Go type does not keep. A stored field
+// that the Go type lacks is not among it: like an unread column, it was not asked for.
+type Changes struct {
+	Always    []string
+	IfRounded []string // apply to values with a number that had to be rounded
+	IfNull    []string // apply to values with a null that had to become zero
+
+	seen map[conversion]bool
+}
+
+type conversion struct {
+	from *Type
+	to   reflect.Type
+}
+
+// ChangesTo compares a parsed schema with the type that its values are converted to. name stands for
+// a whole value.
+func (n *Type) ChangesTo(t reflect.Type, name string) Changes {
+	c := Changes{seen: map[conversion]bool{}}
+	c.compare(n, t, name)
+	return c
+}
+
+func (c *Changes) compare(from *Type, to reflect.Type, name string) {
+	if c.seen[conversion{from, to}] {
+		return
+	}
+	c.seen[conversion{from, to}] = true
+	isBytes := to.Kind() == reflect.Slice && to.Elem().Kind() == reflect.Uint8
+	switch k := to.Kind(); {
+	case from.kind == kindPointer:
+		if k != reflect.Pointer && k != reflect.Interface && k != reflect.Slice && k != reflect.Map {
+			c.IfNull = append(c.IfNull, name+" is zero where the stored value is nil: read it into a pointer")
+		}
+		c.compare(from.elem, to, name)
+	case k == reflect.Pointer:
+		c.compare(from, to.Elem(), name)
+	case marshals(to):
+	case k == reflect.Float32 && from.kind != kindFloat32,
+		k == reflect.Float64 && from.kind != kindFloat32 && from.kind != kindFloat64:
+		c.IfRounded = append(c.IfRounded, name+" is rounded from "+from.String()+" to "+k.String()+keepType)
+	case from.kind == kindString && isBytes, (from.kind == kindBytes || from.kind == kindBinary) && !isBytes:
+		c.Always = append(c.Always, name+" is converted from "+from.String()+" to "+to.String()+" as base64"+keepType)
+	case from.kind == kindStruct && k == reflect.Struct:
+		c.compareStructs(from, to)
+	case from.elem != nil && (k == reflect.Slice || k == reflect.Array || k == reflect.Map):
+		c.compare(from.elem, to.Elem(), name)
+	}
+}
+
+const keepType = ": read it with the stored type"
+
+func (c *Changes) compareStructs(from *Type, to reflect.Type) {
+	stored := from.members(nil)
+	fields := format.Fields(to)
+	for _, f := range fields {
+		name := format.PathOf(to, f.Index)
+		found := stored.find(f.Name)
+		switch {
+		case len(found) == 1:
+			c.compare(found[0].Type, f.Type, name)
+		case len(found) > 1:
+			c.Always = append(c.Always, name+" gets only one of several stored fields with its name"+keepType)
+		case !f.Optional && f.Type.PkgPath() != "sync":
+			const remedy = ": correct the name with a json tag, or add omitempty"
+			c.Always = append(c.Always, name+" is zero, because the stored type exports no such field"+remedy)
+		}
+	}
+	for _, f := range format.OmittedFrom(to, fields) {
+		if len(stored.find(f.Name))+len(stored.find("!"+f.Name)) > 0 {
+			c.Always = append(c.Always, f.Path+" is lost in the conversion from another type, because "+f.Reason)
+		}
+	}
+}
+
+// members are the fields of a struct and its embedded structs, with unescaped names.
+type members []field
+
+func (n *Type) members(outer []*Type) (all members) {
+	if slices.Contains(outer, n) {
+		return nil
+	}
+	for _, f := range n.fields {
+		if f.name[0] == '@' {
+			all = append(all, cmp.Or(f.elem, f.Type).members(append(outer, n))...)
+			continue
+		}
+		f.name, _ = url.QueryUnescape(f.name)
+		all = append(all, f)
+	}
+	return all
+}
+
+// find returns the members with exactly the given name, or else those that differ in case.
+func (m members) find(name string) members {
+	if exact := slices.DeleteFunc(slices.Clone(m), func(f field) bool { return f.name != name }); len(exact) > 0 {
+		return exact
+	}
+	return slices.DeleteFunc(slices.Clone(m), func(f field) bool { return !strings.EqualFold(f.name, name) })
+}

@@ -1,0 +1,133 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"runtime/debug"
+	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/shared"
+)
+
+// SharedLookup declares the parameter of a broadcast join. Its value is a small table with one row
+// for each key. A worker loads the table once, and its tasks share it. The table may take 1 GiB of
+// memory, or a third of GOMEMLIMIT if that is less; a larger one fails the job.
+func SharedLookup[K comparable, V any](name string) *Param[Table[K, V], LookupTable[K, V]] {
+	p := PreparedParam(name, loadLookupTable[K, V])
+	p.share()
+	return p
+}
+
+// LookupTable is the read-only table of a [SharedLookup]. It is safe for concurrent use, and its
+// zero value is empty.
+type LookupTable[K comparable, V any] struct {
+	byKey map[K]V
+	// byEncoding replaces byKey if == would not compare the keys as the shuffle does.
+	byEncoding map[string]V
+	keys       *untypedCodec
+}
+
+// Find returns the value of a key. Keys match as in a [Join]: pointers by their targets, and times
+// by their instants. Other tasks share any slices, maps and pointers in the value: do not modify
+// them.
+func (t LookupTable[K, V]) Find(key K) (value V, ok bool) {
+	if t.byEncoding == nil {
+		value, ok = t.byKey[key]
+	} else if encoded, err := t.encode(key); err == nil { // no table has a key that cannot be encoded
+		value, ok = t.byEncoding[encoded]
+	}
+	return value, ok
+}
+
+func (t LookupTable[K, V]) encode(key K) (string, error) {
+	encoded, err := t.keys.append(make([]byte, 0, 32), unsafe.Pointer(&key))
+	return unsafe.String(unsafe.SliceData(encoded), len(encoded)), err
+}
+
+func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V]) (t LookupTable[K, V], err error) {
+	t.keys = keyCodec[K]().untyped
+	isNull := notice.NullTest(t.keys.typ)
+	if t.keys.equalsLikeGo() && isNull == nil {
+		t.byKey, err = Lookup(ctx, from)
+		return t, err
+	}
+	notices := notice.In(ctx).At("lookup")
+	t.keys.noticeMarshaler(notices, "match")
+	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
+		if isNull != nil && isNull(reflect.ValueOf(key)) {
+			notices.Add("the table has a null key, which matches null, unlike in SQL: leave out its row", 0)
+		}
+		return t.encode(key)
+	})
+	return t, err
+}
+
+// Lookup reads a small table into a map. It is an error if a key has several rows. A Go map compares
+// pointers by address and times by zone too, so such keys cause a notice. For a broadcast join, use
+// [SharedLookup]: with [PreparedParam], every task would load its own copy.
+func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
+	notice.In(ctx).At("lookup").CheckMapKey(reflect.TypeFor[K]())
+	return loadRows(ctx, t, func(key K) (K, error) { return key, nil })
+}
+
+const maxLookupBytes = 1 << 30
+
+// loadRows reads a table into a map, under the keys that index returns.
+func loadRows[K, I comparable, V any](ctx context.Context, t Table[K, V], index func(K) (I, error)) (map[I]V, error) {
+	size := max(t.Bytes, t.Counters.BytesWritten) + t.Rows*int64(unsafe.Sizeof(Row[I, V]{}))
+	if size > min(maxLookupBytes, debug.SetMemoryLimit(-1)/3) {
+		err := fmt.Errorf("the table needs %d MiB of memory, too much for a lookup: use data.Join", size>>20)
+		return nil, sdk.Permanent(err)
+	}
+	all := make(map[I]V, min(max(t.Rows, 0), 1<<20))
+	for row, err := range t.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		key, err := index(row.Key)
+		if err != nil {
+			return nil, err
+		}
+		before := len(all)
+		all[key] = row.Value
+		if len(all) == before {
+			shown := fmt.Sprint(reflect.Indirect(reflect.ValueOf(row.Key)))
+			return nil, sdk.Permanent(fmt.Errorf("the table has several rows with the key %.100q: use data.Join", shown))
+		}
+	}
+	return all, nil
+}
+
+var sharedParams shared.Cache
+
+// share makes the tasks of a worker use one prepared value for each argument.
+//
+//go:noinline
+func (p *param) share() {
+	type identity struct {
+		worker   *sdk.Client
+		param    *param
+		argument string
+	}
+	type prepared struct {
+		value   any
+		notices Counters // every task reports them, since the one that has loaded the value may fail
+	}
+	prepare := p.prepare
+	p.prepare = func(ctx context.Context, doc []byte) (any, error) {
+		key := identity{worker: sdk.ClientOf(ctx), param: p, argument: string(doc)}
+		found, err := sharedParams.Get(ctx, sdk.Info(ctx).Job, key, func() (any, error) {
+			own := notice.Collect(ctx)
+			value, err := prepare(own, doc)
+			return prepared{value, notice.In(own).Counters()}, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		notice.In(ctx).Merge(found.(prepared).notices)
+		return found.(prepared).value, nil
+	}
+}

@@ -1,0 +1,144 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+)
+
+// Tasks return their notices with their counters, so the notices reach the table and the cache, and
+// those of failed attempts do not count.
+
+// checked returns a copy of the program for one task, whose codecs report what values lose.
+func (p *program) checked(notices *notice.Set) *program {
+	own := *p
+	own.results = p.results.checked(notices.At("table"))
+	own.values = own.results
+	if p.reduces() {
+		own.values = p.values.checked(notices.At("shuffle"))
+	}
+	return &own
+}
+
+func (c *untypedCodec) checked(notices notice.Boundary) *untypedCodec {
+	if c.composite == nil {
+		return c
+	}
+	check := notices.Values(c.typ, notice.Stored)
+	if check == nil {
+		return c
+	}
+	own := *c
+	own.append = func(to []byte, v unsafe.Pointer) ([]byte, error) {
+		to, err := c.append(to, v)
+		if err == nil {
+			check(reflect.NewAt(c.typ, v).Elem())
+		}
+		return to, err
+	}
+	return &own
+}
+
+// noticeOrder reports an order or a join that may not be the one that the user expects.
+func (p *program) noticeOrder(notices *notice.Set, w workspace) {
+	switch {
+	case p.kind == kindSort:
+		p.keys.noticeMarshaler(notices.At("Sort"), "sort")
+	case p.kind == kindJoin:
+		p.keys.noticeMarshaler(notices.At("Join"), "match")
+	case p.order != nil:
+		p.order.noticeMarshaler(notices.At("OrderValues"), "sort")
+	}
+	if p.lacksOrder(w.Order) {
+		notices.At("OrderValues").Add(fmt.Sprintf("the job was submitted with an order by %.120s, which a worker "+
+			"lacks: register the job that OrderValues returns", shownType(w.Order)), 0)
+	}
+}
+
+// lacksOrder reports whether a submitter has declared an order of values that the program has not.
+func (p *program) lacksOrder(submitted string) bool {
+	return submitted != "" && (p.order == nil || p.order.typeName() != submitted)
+}
+
+// noticeMarshaler reports keys that are compared by the output of a marshaler.
+func (c *untypedCodec) noticeMarshaler(notices notice.Boundary, verb string) {
+	if c.composite == nil {
+		return
+	}
+	if t := c.composite.Marshaler(); t != nil {
+		notices.Add(fmt.Sprintf("keys %s by the text that the marshaler of %.120v writes, not by their value: "+
+			"use a plain number, string or time.Time instead", verb, t), 0)
+	}
+}
+
+// withoutNotices removes the notices of the tables in a value from its JSON. A worker of release 0.5
+// drops them, and must compute the same input when it replays a durable function.
+func withoutNotices(doc []byte, value any) []byte {
+	jsontype.Visit(value, func(t Stored) {
+		if len(t.Counters.Noticed) > 0 {
+			with, _ := json.Marshal(t.Counters) // they are part of doc, so they can be encoded
+			t.Counters.Noticed = nil
+			without, _ := json.Marshal(t.Counters)
+			doc = bytes.ReplaceAll(doc, with, without)
+		}
+	})
+	return doc
+}
+
+// maxCheckedJobs is how many jobs of a family Await examines.
+const maxCheckedJobs = 64
+
+// familyCounters adds up the counters of the tables in a result, and those of a job and its
+// descendants. It ignores errors, since the client may only be allowed to wait.
+func familyCounters(ctx context.Context, c *sdk.Client, log *slog.Logger, job string, result any) (total Counters) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	counted := map[string]bool{}
+	add := func(t Stored) {
+		if !counted[t.Dir] {
+			counted[t.Dir] = true
+			total.Add(t.Counters)
+		}
+	}
+	jsontype.Visit(result, add)
+	jobs := []string{job}
+	for i := 0; i < min(len(jobs), maxCheckedJobs); i++ {
+		status, err := c.Status(ctx, jobs[i])
+		if err != nil {
+			continue
+		}
+		results := func(step *apiv1.StepStatus) ([]byte, error) {
+			var doc bytes.Buffer
+			err := c.ReadStepResult(ctx, jobs[i], step.GetName(), &doc)
+			return doc.Bytes(), err
+		}
+		for _, m := range mrstats.Find(status) {
+			var table Stored
+			if doc, err := results(m.Finish); err == nil && json.Unmarshal(doc, &table) == nil {
+				add(table)
+			}
+		}
+		exported, _ := mrstats.ExportNotices(status, results)
+		total.Add(exported)
+		for child, err := range c.List(ctx, sdk.JobFilter{PartOf: jobs[i]}) {
+			if err != nil || len(jobs) > maxCheckedJobs {
+				break
+			}
+			jobs = append(jobs, child.GetId())
+		}
+	}
+	if ctx.Err() != nil || len(jobs) > maxCheckedJobs {
+		log.Info("not all jobs were examined for notices; `fanfold job show` lists those of each")
+	}
+	return total
+}
