@@ -81,6 +81,45 @@ func (c *untypedCodec) noticeMarshaler(notices notice.Boundary, verb string) {
 	}
 }
 
+// checkRows returns the check of what the output's rows lose, or nil.
+func (o *output) checkRows(ctx context.Context) notice.Check {
+	notices := notice.In(ctx).At(string(o.layout) + " output")
+	medium := notice.Parquet
+	switch {
+	case o.layout == AsJSONLines && o.directories == nil:
+		return notices.Values(o.row, notice.JSON)
+	case o.layout == AsJSONLines:
+		medium = notice.JSON
+	case o.layout == AsLines:
+		medium = notice.Lines
+	case o.layout.hasCells():
+		medium = notice.CSV
+	}
+	return notices.Columns(o.row, columnsOf(o.row), medium)
+}
+
+// noticedFile is the result of a task that writes a file. mrstats.ExportNotices reads the notices,
+// and later steps only the File.
+type noticedFile struct {
+	File
+	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
+}
+
+func (o *output) writeNoticing(ctx context.Context, p partition) (noticedFile, error) {
+	ctx = notice.Keep(ctx)
+	file, err := o.write(ctx, p)
+	return noticedFile{file, notice.In(ctx).Counters().Noticed}, err
+}
+
+func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]writtenFile, error) {
+	ctx = notice.Keep(ctx)
+	files, err := o.writeDirectories(ctx, p)
+	if len(files) > 0 {
+		files[0].Noticed = notice.In(ctx).Counters().Noticed
+	}
+	return files, err
+}
+
 // withoutNotices removes the notices of the tables in a value from its JSON. A worker of release 0.5
 // drops them, and must compute the same input when it replays a durable function.
 func withoutNotices(doc []byte, value any) []byte {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 )
 
 // successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
@@ -45,6 +46,7 @@ func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([
 
 // writeAll runs the steps of addSteps in this process.
 func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File, error) {
+	ctx = notice.Keep(ctx)
 	in := exportInput{Table: t, Folder: absolute(folder)}
 	if o.directories != nil {
 		return o.writeAllDirectories(ctx, in)
@@ -137,16 +139,16 @@ func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[str
 		}
 		return o.begin(ctx, in)
 	})
-	write := sdk.NewTask(name+".write", o.write)
+	write := sdk.NewTask(name+".write", o.writeNoticing)
 	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
 		return o.end(ctx, onThisMachine(in.First, in.Second), in.Second)
 	})
 	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
 	parts := sdk.Then(sdk.Join(what, where, prepare), begin, sdk.StepName("prepare"))
-	files := sdk.Each(parts, write, sdk.StepName("stage"))
+	files := recast[[]File](sdk.Each(parts, write, sdk.StepName("stage")))
 	staged := sdk.Into(files, func(in *exportInput) *[]File { return &in.Staged })
 	parts = sdk.Then(sdk.Join(what, where, staged), begin, sdk.StepName("begin"))
-	files = sdk.Each(parts, write, sdk.StepName("write"))
+	files = recast[[]File](sdk.Each(parts, write, sdk.StepName("write")))
 	return sdk.Then(sdk.Zip(files, folder), end, sdk.StepName("end"))
 }
 
@@ -198,10 +200,11 @@ type partition struct {
 	Lines bool `json:"lines,omitempty"`
 	// Staged is the file under its hidden name, if the step "stage" has written it.
 	Staged *File `json:"staged,omitempty" fanfold:"shapeless"`
+	rowTypes
 }
 
 func (p *partition) table() *Stored {
-	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}
+	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered, KeyType: p.KeyType, ValueType: p.ValueType}
 }
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
@@ -227,12 +230,13 @@ func (o *output) partitions(in exportInput) []partition {
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
 		parts[i] = partition{
-			Store:   t.Store,
-			Parts:   t.Parts[i:min(i+1, len(t.Parts))],
-			Ordered: t.Ordered,
-			Folder:  in.Folder,
-			Name:    export.Part(i, "."+string(o.layout)),
-			Lines:   t.ValueType == lineType,
+			Store:    t.Store,
+			Parts:    t.Parts[i:min(i+1, len(t.Parts))],
+			Ordered:  t.Ordered,
+			Folder:   in.Folder,
+			Name:     export.Part(i, "."+string(o.layout)),
+			Lines:    t.ValueType == lineType,
+			rowTypes: t.types(),
 		}
 	}
 	if t.Skipped > 0 {

@@ -21,7 +21,7 @@ import (
 
 // records yields the rows of a partition.
 func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Cursor, error] {
-	return p.table().records(ctx, adapterOf(o.keys, o.values))
+	return p.table().converted(ctx, o.keys, o.values)
 }
 
 // writeFile writes the file p.Name atomically.
@@ -48,7 +48,7 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 	case p.Lines && (o.layout == AsLines || compressors[o.layout] != nil): // nothing needs decoding
 		err = o.writeLines(ctx, p, counted)
 	default:
-		err = o.encode(p, records, counted)
+		err = o.encode(ctx, p, records, counted)
 	}
 	if err != nil {
 		return File{}, err
@@ -59,7 +59,9 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 }
 
 // encode writes records in the output's layout.
-func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], counted *countedWriter) error {
+func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spill.Cursor, error],
+	counted *countedWriter,
+) error {
 	to := bufio.NewWriterSize(counted, 256<<10)
 	row := reflect.New(o.row).Elem()
 	key, value := row.Field(0).Addr().UnsafePointer(), row.Field(1).Addr().UnsafePointer()
@@ -75,6 +77,7 @@ func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], co
 	if o.layout.hasCells() { // their writers keep nothing of a row
 		keys, values = keys.borrowing(), values.borrowing()
 	}
+	check := o.checkRows(ctx)
 	n := 0
 	for c, err := range records {
 		n++
@@ -97,6 +100,8 @@ func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], co
 			return sdk.Permanent(fmt.Errorf("row %d: %w", n, err))
 		case err != nil:
 			return sdk.Permanent(fmt.Errorf("the row of key %.100q: %w", fmt.Sprint(row.Field(0).Interface()), err))
+		case check != nil:
+			check(row)
 		}
 	}
 	return cmp.Or(rows.Close(), to.Flush())

@@ -102,7 +102,7 @@ func scalarText(t reflect.Type) export.Text {
 // because the files are known only when they have been written.
 func (o *output) addDirectorySteps(name string, in sdk.Ref[exportInput], folder sdk.Ref[string]) sdk.Ref[[]File] {
 	parts := sdk.Then(in, sdk.NewTask(name+".begin", o.beginDirectories), sdk.StepName("begin"))
-	files := sdk.Each(parts, sdk.NewTask(name+".write", o.writeDirectories), sdk.StepName("write"))
+	files := sdk.Each(parts, sdk.NewTask(name+".write", o.writeDirectoriesNoticing), sdk.StepName("write"))
 	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[][]writtenFile, string]) ([]File, error) {
 		files, err := o.endDirectories(ctx, slices.Concat(in.First...), in.Second)
 		return onThisMachine(files, in.Second), err
@@ -142,6 +142,8 @@ type writtenFile struct {
 	// nanoseconds, then tells it from the file that it replaces.
 	Staged  string `json:"staged,omitempty"`
 	Changed int64  `json:"changed,omitempty"`
+	// Noticed is set for the first file, and has the notices of all.
+	Noticed map[string]int64 `json:"noticed,omitempty"`
 }
 
 // discardStaged deletes files that will never be published. If that fails, the next export to their

@@ -37,14 +37,22 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		stats, err := meter.splitStats(ctx, s, pieces, Counters{
 			RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User,
 			LinesIgnored: kept.Ignored, CellsReadAsZero: kept.Zeros, RecordsUnmatched: kept.Unmatched,
+			Noticed: kept.Noticed, Unfilled: kept.Unfilled,
 		})
-		return run{Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats}, err
+		return run{
+			Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats,
+			rowTypes: typesOf(p.runKeys(), p.values),
+		}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
 	// Do not cache a run with bad records: a later job must report them again, and may allow fewer.
-	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
+	if err == nil && r.Tally.Skipped == 0 && !r.accidental && unchanged(ctx, pieces) {
 		c := r.Stats.Counters
-		err = shelf.Put(ctx, key, cachedRun{r.Part, r.Tally.Records, c.RecordsEmitted, c.User, c.LinesIgnored, c.CellsReadAsZero, c.RecordsUnmatched})
+		err = shelf.Put(ctx, key, cachedRun{
+			Part: r.Part, Records: r.Tally.Records, Emitted: c.RecordsEmitted, User: c.User,
+			Ignored: c.LinesIgnored, Zeros: c.CellsReadAsZero, Unmatched: c.RecordsUnmatched,
+			Noticed: c.Noticed, Unfilled: c.Unfilled,
+		})
 	}
 	return r, err
 }
@@ -58,6 +66,9 @@ type cachedRun struct {
 	Ignored   int64            `json:"ignored,omitempty"`
 	Zeros     int64            `json:"zeros,omitempty"`
 	Unmatched int64            `json:"unmatched,omitempty"`
+
+	Noticed  map[string]int64    `json:"noticed,omitempty"`
+	Unfilled map[string][]string `json:"unfilled,omitempty"`
 }
 
 // readersVersion is part of every cache key. Change it when the readers produce different records
@@ -87,7 +98,7 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
 	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
-		p.runKeys().schema, p.values.schema)
+		typesOf(p.runKeys(), p.values), s.Work.Order)
 	if s.Work.Params.isSet() {
 		var params json.RawMessage
 		if err := s.Work.Params.read(ctx, store, &params); err != nil {
@@ -121,7 +132,7 @@ func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)
 	case p.Part != nil:
-		fmt.Fprintf(to, "%q %q ", p.Part.Keys, p.Part.Values)
+		fmt.Fprintf(to, "%q %q %q ", p.Part.Keys, p.Part.Values, p.rowTypes)
 	default:
 		fmt.Fprintf(to, "%q ", p.Path) // for InputFile and Hive-style directories
 	}

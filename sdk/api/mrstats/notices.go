@@ -91,10 +91,15 @@ func ExportNotices(job *apiv1.JobStatus, results Results) (total Counters, _ err
 		if err != nil {
 			return total, err
 		}
-		var tasks []struct{ Noticed map[string]int64 }
-		_ = json.Unmarshal(doc, &tasks) // a codec may have encoded them
-		for _, task := range tasks {
-			total.addNotices(Counters{Noticed: task.Noticed})
+		// A task returns one file or a list of them. Neither fits if a codec has encoded it.
+		type file struct{ Noticed map[string]int64 }
+		var files []file
+		var lists [][]file
+		if json.Unmarshal(doc, &files) != nil && json.Unmarshal(doc, &lists) == nil {
+			files = slices.Concat(lists...)
+		}
+		for _, f := range files {
+			total.addNotices(Counters{Noticed: f.Noticed})
 		}
 	}
 	return total, nil

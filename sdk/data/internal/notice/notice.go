@@ -47,6 +47,9 @@ func In(ctx context.Context) *Set {
 	return &Set{log: slog.Default()}
 }
 
+// Keep returns a context for which In always returns the same Set, so that nothing is logged twice.
+func Keep(ctx context.Context) context.Context { return context.WithValue(ctx, contextKey{}, In(ctx)) }
+
 // Counters returns a copy of the notices so far.
 func (s *Set) Counters() (c mrstats.Counters) {
 	s.mu.Lock()

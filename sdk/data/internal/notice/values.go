@@ -155,7 +155,7 @@ func (c compiler) cell(p place) Check {
 	case isStringPointer(t):
 		empty := func(v reflect.Value) bool { return !v.IsNil() && v.Elem().Len() == 0 }
 		return all(c.of(p), c.when(empty, p.name+" is an empty string, which is written like nil: "+otherFormat))
-	case readable && t.Kind() == reflect.Interface:
+	case t.Kind() == reflect.Interface:
 		text := p.name + " holds a string that a cell cannot tell from another type: " + otherFormat
 		return all(c.of(p), c.when(holdsAmbiguousText, text))
 	}
