@@ -89,6 +89,8 @@ func OrderValues[In any, K comparable, V, Out any, O comparable](r *Reduction[In
 // Sort declares a distributed sort: a [MapReduce] without a reducer. The result has every emitted
 // record in key order, and records with equal keys stay in input order. The result is
 // range-partitioned by sampling the input, so the mapper is also called for the sampled records.
+//
+// A key's field with the tag fanfold:"desc" sorts in descending order, here and in any other job.
 func Sort[In any, K comparable, V any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error, opts ...sdk.WorkflowOption,
 ) *Reduction[In, K, V, V] {
@@ -120,8 +122,7 @@ func (r *Reduction[In, K, V, Out]) Combine(combine func(a, b V) V) *Reduction[In
 
 // Reuse returns a copy that runs incrementally: it reuses the map output of earlier jobs for splits
 // with the same content and code version. A job still reads all files, but maps only the changed
-// splits. If the mapper depends on anything besides its input and each [Param], include that in
-// Reuse.Version.
+// splits. Reuse.Version must cover everything else that the map phase depends on.
 func (r *Reduction[In, K, V, Out]) Reuse(reuse Reuse) *Reduction[In, K, V, Out] {
 	p := *r.program
 	p.reject("Reuse", kindMap)

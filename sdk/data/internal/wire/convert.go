@@ -55,6 +55,8 @@ func (p *parser) parse(outer []*Type) *Type {
 		p.failed = true
 	case p.skip("*"):
 		n.kind, n.elem = kindPointer, p.parse(outer)
+	case p.skip("-"):
+		n.kind, n.elem = kindDescending, p.parse(outer)
 	case p.skip("["): // arrays are stored like slices
 		n.length, _ = strconv.Atoi(p.word())
 		p.failed = n.length < 0 || n.length > maxArray

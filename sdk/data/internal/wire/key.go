@@ -24,6 +24,9 @@ func CompileKey(t reflect.Type) (*Type, error) {
 	if err == nil {
 		err = n.checkKey(nil)
 	}
+	if err == nil {
+		err = n.applyOrder()
+	}
 	return n, err
 }
 
@@ -88,6 +91,10 @@ func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 	case kindJSON, kindBinary:
 		doc, err := n.marshal(p)
 		return AppendTerminated(to, doc), err
+	case kindDescending:
+		start := len(to)
+		to, err = n.elem.AppendKey(to, p)
+		invert(to[start:])
 	case kindPointer:
 		p = *(*unsafe.Pointer)(p)
 		if p == nil {
@@ -161,6 +168,10 @@ func (n *Type) readKey(s *source, p unsafe.Pointer) {
 		*(*time.Time)(p) = time.Unix(int64(binary.BigEndian.Uint64(s.take(8))^1<<63), int64(binary.BigEndian.Uint32(s.take(4)))).UTC()
 	case kindJSON, kindBinary:
 		s.fail(n.unmarshal(s.terminated(), p))
+	case kindDescending:
+		s.invert()
+		n.elem.readKey(s, p)
+		s.invert()
 	case kindPointer:
 		if s.take(1)[0] != 0 {
 			*(*unsafe.Pointer)(p) = reflect.New(n.elem.typ).UnsafePointer()

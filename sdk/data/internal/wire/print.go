@@ -29,6 +29,9 @@ func (p Printer) AppendJSON(to, from []byte) ([]byte, error) {
 func (p Printer) Columns(name string) []string { return p.Type.columns(nil, name, true, 0) }
 
 func (n *Type) columns(to []string, name string, flatten bool, depth int) []string {
+	if n.kind == kindDescending && depth <= maxDepth {
+		return n.elem.columns(to, name, flatten, depth+1)
+	}
 	if !flatten || n.kind != kindStruct || depth > maxDepth {
 		return append(to, name)
 	}
@@ -51,6 +54,10 @@ func (p Printer) AppendCells(to []string, from []byte) ([]string, error) {
 
 func (n *Type) cells(to []string, s *source, flatten bool, depth int) []string {
 	switch {
+	case n.kind == kindDescending && depth <= maxDepth:
+		s.invert()
+		defer s.invert()
+		return n.elem.cells(to, s, flatten, depth+1)
 	case n.kind == kindBytes:
 		return append(to, string(s.take(uint64(max(s.count(), 0)))))
 	case n.kind == kindFloat32 || n.kind == kindFloat64:
@@ -125,6 +132,10 @@ func (n *Type) keyJSON(to []byte, s *source) ([]byte, bool) {
 		return append(to, s.terminated()...), true
 	case kindBinary:
 		return appendBase64(to, s.terminated()), true
+	case kindDescending:
+		s.invert()
+		defer s.invert()
+		return n.elem.json(to, s), true
 	case kindPointer:
 		if s.take(1)[0] == 0 {
 			return append(to, "null"...), true

@@ -6,6 +6,7 @@
 //	json binary    a type with its own marshaler
 //	*T []T [3]T map[K]T
 //	{name:T,...}   names are URL-escaped; @ marks an embedded struct and ! an unexported field
+//	-T             a key's field in descending order
 //	^N             the enclosing type at depth N, for a type that contains itself
 //
 // A reader whose type has another schema converts the values through JSON, by field name.
@@ -45,6 +46,7 @@ const (
 	kindArray
 	kindMap
 	kindStruct
+	kindDescending // only in keys
 )
 
 // leaves holds the schema names of the scalar kinds, indexed by kind.
@@ -216,6 +218,8 @@ func (n *Type) schema(outer []*Type) string {
 	switch n.kind {
 	case kindPointer:
 		return "*" + n.elem.schema(outer)
+	case kindDescending:
+		return "-" + n.elem.schema(outer)
 	case kindSlice:
 		return "[]" + n.elem.schema(outer)
 	case kindArray:
