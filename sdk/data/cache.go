@@ -24,6 +24,10 @@ import (
 type Reuse struct {
 	// Version identifies the code; results of other versions are not reused. The default is a hash
 	// of the executable, so every different build starts with an empty cache.
+	//
+	// It must change with the mapper, the combiner, the function of [OrderValues], the functions
+	// that prepare parameters, and the marshalers and tags of their types. It must also change with
+	// any file, setting or service that those read by themselves, which the default does not cover.
 	Version string `json:"-"`
 	// Age is how long a result is kept after its last use. Default 30 days.
 	Age time.Duration `json:"age"`
@@ -43,6 +47,8 @@ const (
 // Shelf is a cache of results in a store. A result's key should identify the inputs that produced
 // it. All processes that open the same name in the same store share the cache. It is safe for
 // concurrent use.
+//
+// This is a low-level API for the command line. Jobs use [Reduction.Reuse].
 type Shelf struct {
 	store Store
 	dir   string

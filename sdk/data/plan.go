@@ -131,6 +131,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		pieces = [][]piece{nil}
 	}
 	if p.reuse != nil {
+		pl.hashParams(ctx)
 		if _, err := OpenShelf(ctx, pl.store, p.name, *p.reuse); err != nil {
 			return nil, err
 		}

@@ -11,7 +11,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
@@ -99,7 +101,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	to := bufio.NewWriterSize(sum, 64<<10)
 	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
 		typesOf(p.runKeys(), p.values), s.Work.Order)
-	if s.Work.Params.isSet() {
+	if s.Work.ParamsHash != "" {
+		fmt.Fprintln(to, s.Work.ParamsHash)
+	} else if s.Work.Params.isSet() {
 		var params json.RawMessage
 		if err := s.Work.Params.read(ctx, store, &params); err != nil {
 			return "", err
@@ -153,13 +157,29 @@ func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 	case r.text != nil && r.text.Whole():
 		fmt.Fprint(to, p.From, " ")
 		err = hashBytes(r.input, to)
-	// Only a custom format knows where its row groups end, so hash the file's stamp.
 	case r.text == nil && p.Part == nil:
-		fmt.Fprint(to, p.From, p.Size, *r.input.stamp)
+		fmt.Fprint(to, p.From, p.Size, " ")
+		err = hashFormatted(ctx, r, to)
 	default:
 		err = hashRecords(r, to)
 	}
 	return r.finish(err)
+}
+
+// hashFormatted hashes a piece in a registered format. Only the format knows where its row groups
+// end. If it does not tell, the piece depends on the whole file.
+func hashFormatted(ctx context.Context, r *reader, to *bufio.Writer) error {
+	in := r.input
+	if rows, ok := r.Rows.(format.Hashable); ok {
+		return rows.WriteContent(to)
+	}
+	if in.local == nil {
+		fmt.Fprint(to, in.stamp.Size, in.stamp.Changed, " ", in.stamp.ETag)
+		return nil
+	}
+	hash, err := copyHashes.of(ctx, in.local, Entry{Size: in.Size(), Changed: time.Unix(0, in.stamp.Changed)})
+	fmt.Fprint(to, hash)
+	return err
 }
 
 func hashBytes(in *input, to *bufio.Writer) error {

@@ -209,3 +209,42 @@ func TestShelf_KeepsWhatWasTakenLast(t *testing.T) {
 		t.Errorf("%d files are left, want the settings and two for each result: %q, %v", len(left), left, err)
 	}
 }
+
+func TestReuse_GoesByTheRowsOfALookupTable(t *testing.T) {
+	store(t)
+	type rates struct {
+		data.Table[string, int]
+		Factor int
+	}
+	param := data.NewParam[[]rates]("rates")
+	var calls atomic.Int64
+	convert := data.Sort("convert", func(ctx context.Context, currency string, emit func(string, int)) error {
+		calls.Add(1)
+		given, err := param.Get(ctx)
+		if err != nil {
+			return err
+		}
+		rateOf, err := data.Lookup(ctx, given[0].Table)
+		emit(currency, rateOf[currency]*given[0].Factor)
+		return err
+	}).Reuse(data.Reuse{Version: "1"})
+	onSite(t, func(s site) {
+		for _, day := range []struct {
+			text         string
+			factor, want int
+			mapped       bool
+		}{
+			{text: "eur eur usd", factor: 1, want: 2, mapped: true},
+			{text: "usd  eur eur", factor: 1, want: 2},
+			{text: "eur usd usd", factor: 1, want: 1, mapped: true},
+			{text: "eur usd usd", factor: 7, want: 7, mapped: true},
+		} {
+			calls.Store(0)
+			_, lookup := finished(s, words, data.List(day.text))
+			_, table := finished(s, convert, data.List("eur").Given(param.Is([]rates{{lookup, day.factor}})))
+			if got := rowsOf(s.T, table)["eur"]; got != day.want || (calls.Load() > 0) != day.mapped {
+				s.Errorf("%+v: got %d after %d calls of the mapper", day, got, calls.Load())
+			}
+		}
+	}, convert)
+}

@@ -238,6 +238,7 @@ func (pl *planner) cachedBounds(ctx context.Context, pieces [][]piece) (bounds [
 	if pl.reuse == nil {
 		return nil, nil
 	}
+	pl.hashParams(ctx)
 	if found, err := newShelf(pl.store, pl.name, *pl.reuse).Get(ctx, pl.boundsKey(pieces), &bounds); !found {
 		return nil, err
 	}
@@ -247,8 +248,10 @@ func (pl *planner) cachedBounds(ctx context.Context, pieces [][]piece) (bounds [
 // boundsKey changes when the size of the input passes a power of two.
 func (pl *planner) boundsKey(pieces [][]piece) string {
 	inputs, _ := json.Marshal(pl.source.Inputs) // they come from JSON
+	var params string
 	for _, a := range pl.source.Params {
-		inputs = fmt.Appendf(inputs, " %q %s", a.Name, a.Value.doc)
+		params += fmt.Sprintf(" %q %s", a.Name, a.Value.doc)
 	}
+	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params)...)
 	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), pl.keys.typ, inputs)
 }

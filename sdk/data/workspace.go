@@ -23,6 +23,8 @@ type workspace struct {
 	Store   string `json:"store"`
 	Dir     string `json:"dir"`
 	Buckets int    `json:"buckets"`
+	// ParamsHash stands for Params in the keys of the cache, if it is set; see planner.hashParams.
+	ParamsHash string `json:"params_hash,omitempty" fanfold:"shapeless"`
 	// Bounds holds the range boundaries of a Sort.
 	Bounds    storedValue  `json:"bounds,omitzero"`
 	Bad       BadRecords   `json:"bad,omitzero"`

@@ -24,6 +24,12 @@ func (e *BadRecord) Error() string {
 
 func (e *BadRecord) Unwrap() error { return e.Err }
 
+// Hashable is implemented by a data.Rows that knows which bytes of its file it depends on.
+type Hashable interface {
+	// WriteContent writes those bytes. It is called before the first row.
+	WriteContent(to io.Writer) error
+}
+
 // Numbered is implemented by a data.Rows that tracks its row number.
 type Numbered interface {
 	// Row returns the number of the current row in its file, counted from 1.
