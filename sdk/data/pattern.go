@@ -26,7 +26,7 @@ func Find(ctx context.Context, pattern string) ([]Entry, error) {
 }
 
 // FindAndCount is like [Find], and also counts the system files of Windows that it leaves out, such
-// as desktop.ini and Thumbs.db.
+// as desktop.ini and Thumbs.db. This is a low-level API for the command line.
 func FindAndCount(ctx context.Context, pattern string) (found []Entry, ignored int, err error) {
 	found, err = findAny(ctx, pattern)
 	if err == nil && len(found) == 0 && !strings.HasSuffix(pattern, "/") {

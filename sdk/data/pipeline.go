@@ -24,6 +24,8 @@ type Stage struct {
 }
 
 // Pipeline is a streaming map-reduce, the parallel form of `mapper | LC_ALL=C sort | reducer`.
+//
+// This is a low-level API for the command line. Jobs in Go use [MapReduce].
 type Pipeline struct {
 	// Mapper is run for each file, or part of a large file, which [InputFile] names. It reads whole
 	// lines with their line endings. If it is nil, the lines are passed on.
@@ -50,7 +52,7 @@ type Pipeline struct {
 	Separator byte
 }
 
-// Process describes one run of a mapper, combiner or reducer.
+// Process describes one run of a mapper, combiner or reducer of the low-level [Pipeline].
 type Process struct {
 	// Number counts the job's mappers from 0, in the order of the input. For a combiner it is the
 	// split's number, and for a reducer the partition's.

@@ -26,7 +26,11 @@ import (
 const (
 	workerVariable = "FANFOLD_TEST_WORKER" // the cluster's address
 	victimVariable = "FANFOLD_TEST_VICTIM"
+	setupVariable  = "FANFOLD_TEST_SETUP" // a key of workerSetups
 )
+
+// workerSetups has the workers that differ from the usual one.
+var workerSetups = map[string]func(*sdk.Client) *sdk.Worker{}
 
 var mapped int // by the victim, which has one slot
 
@@ -52,6 +56,9 @@ func runWorker() {
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{os.Getenv(workerVariable)}})
 	if err != nil {
 		log.Fatal(err)
+	}
+	if setup := workerSetups[os.Getenv(setupVariable)]; setup != nil {
+		log.Fatal(setup(client).Run(context.Background()))
 	}
 	slots := 8
 	if os.Getenv(victimVariable) != "" {
