@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -89,6 +90,27 @@ func TestRevenue(t *testing.T) {
 	}
 	if diff := cmp.Diff(map[int]Sales{7: {"Ada", 1, 1}, 9: {"Lovelace, A.", 2, 12.5}}, got); diff != "" {
 		t.Error(diff)
+	}
+}
+
+func TestDaily(t *testing.T) {
+	dir := in(t, map[string]string{
+		"customers.csv":                 "id,name\n7,Ada\n9,Grace\n",
+		"refunds.csv":                   "payment\n2\n",
+		"payments/day=1999-12-31/a.csv": "id,customer,cents\n1,7,90\n2,7,500\n3,9,100\n",
+	})
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(2*time.Hour - time.Minute) // the clock starts on 1 January 2000
+		cluster := sdktest.NewCluster(t, 1)
+		cluster.StartWorker(sdk.WorkerConfig{}, Daily, kept, named, report)
+		if err := scheduleDaily(t.Context(), cluster.Client(), dir); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+	})
+	text, err := os.ReadFile(dir + "/report/day=1999-12-31/part-00000.csv")
+	if string(text) != "name,cents\nGrace,100\nAda,90\n" {
+		t.Errorf("the report has %q, %v", text, err)
 	}
 }
 

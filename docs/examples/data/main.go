@@ -1,12 +1,13 @@
 // Command data runs map-reduce jobs over files: a word count (the top ten, or CSV files), a sort, a
-// join of two CSV files, and PageRank over the imports of a Go source tree. It is both worker and
-// client. Start `fanfold dev`, then run one of:
+// join of two CSV files, PageRank over the imports of a Go source tree, and a daily pipeline. It is
+// both worker and client. Start `fanfold dev`, then run one of:
 //
 //	go run ./docs/examples/data words 'books/**/*.txt'
 //	go run ./docs/examples/data words 'books/**/*.txt' counts/
 //	go run ./docs/examples/data sort access.log
 //	go run ./docs/examples/data join customers.csv orders.csv
 //	go run ./docs/examples/data pagerank "$(go env GOROOT)/src"
+//	go run ./docs/examples/data daily /srv/shop
 package main
 
 import (
@@ -42,6 +43,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	defer stop()
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
 	worker.Register(TopWords, WordFiles, Lines, Revenue, PageRank)
+	worker.Register(Daily, kept, named, report)
 	go func() {
 		if err := worker.Run(working); err != nil {
 			log.Fatal(err)
@@ -84,6 +86,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			fmt.Fprintf(out, "%-20s %4d orders %10.2f\n", row.Value.Name, row.Value.Orders, row.Value.Total)
 		}
 		return nil
+	case len(args) == 2 && args[0] == "daily":
+		if err := scheduleDaily(ctx, client, args[1]); err != nil {
+			return err
+		}
+		<-ctx.Done() // keep working
+		return nil
 	case len(args) == 2 && args[0] == "pagerank":
 		pages, err := await(ctx, client, PageRank, data.Files(args[1]+"/**/*.go"))
 		if err != nil {
@@ -91,7 +99,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		return printRanks(ctx, out, pages, 10)
 	}
-	return fmt.Errorf("give words, sort, join or pagerank, and the files")
+	return fmt.Errorf("give words, sort, join, pagerank or daily, and the files")
 }
 
 func await[In, Out any](ctx context.Context, client *sdk.Client, w sdk.Submittable[In, Out], in In) (out Out, err error) {
