@@ -91,7 +91,7 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 			return p.table().unreadable(err)
 		}
 		if o.directories != nil {
-			o.directories.CopyRest(inFile.Field(1), row.Field(1))
+			o.directories.CopyRest(inFile.Field(1), row)
 		}
 		switch err := rows.Write(inFile); {
 		case counted.err != nil:
