@@ -39,11 +39,11 @@ var segmentTable = data.Sort("segments", func(_ context.Context, c Customer, emi
 	return nil
 })
 
-var segments = data.PreparedParam("segments", data.Lookup[int, string])
+var segments = data.SharedLookup[int, string]("segments")
 
 var perSegment = data.MapReduce("per-segment", func(ctx context.Context, o Order, emit func(string, int)) error {
-	segmentOf, err := segments.Get(ctx)
-	if segment, ok := segmentOf[o.Cust]; ok {
+	table, err := segments.Get(ctx)
+	if segment, ok := table.Find(o.Cust); ok {
 		emit(segment, 1)
 	}
 	return err
