@@ -69,7 +69,9 @@ func adapterOf(keys, values *untypedCodec, stored rowTypes, notices notice.Bound
 			return
 		}
 		k := conversion{file: f.Name, what: "key", schema: f.Keys, form: stored.KeyType, to: keys, notices: notices}
-		v := conversion{file: f.Name, what: "value", schema: f.Values, form: stored.ValueType, to: values, notices: notices}
+		v := conversion{
+			file: f.Name, what: "value", schema: f.Values, form: stored.ValueType, to: values, notices: notices,
+		}
 		var keyErr, valueErr error
 		c.ConvertKey, keyErr = k.ofKeys()
 		c.Convert, valueErr = v.ofValues()
@@ -105,7 +107,7 @@ func (c conversion) ofKeys() (rewrite, error) {
 	case c.unchanged():
 		return nil, nil
 	case c.schema != c.to.schema, isTextForm(c.form), isTextForm(c.to.typeName()):
-		return nil, c.mismatch(fmt.Errorf("they would be grouped or ordered differently as %s", shownType(c.to.typeName())))
+		return nil, c.mismatch(fmt.Errorf("they would have another order as %s", shownType(c.to.typeName())))
 	}
 	return c.fromShortForm(newKeyCodec(shortTypes[c.form]))
 }

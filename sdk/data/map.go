@@ -26,9 +26,9 @@ type run struct {
 	Stats *mrstats.Task `json:"stats,omitempty"`
 	rowTypes
 
-	// accidental is set if the mapper has ignored an error that may not recur, so that the run must
+	// Accidental is set if the mapper has ignored an error that may not recur, so that the run must
 	// not be cached.
-	accidental bool
+	Accidental bool `json:"-"`
 }
 
 // records returns how many records each bucket gives its reducer. The counts are the same on every
@@ -82,7 +82,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	if p.stream == nil {
 		p.noticeOrder(meter.notices, s.Work)
 		r.Tally, err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, w, &counters)
-		r.accidental = paramsOf(ctx).unavailable.Load()
+		r.Accidental = paramsOf(ctx).unavailable.Load()
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {

@@ -95,6 +95,7 @@ func newArgument(name string, items any) Argument {
 	a := Argument{Name: name, Value: Items{of: items}}
 	jsontype.Visit(items, func(t Stored) {
 		t.Parts = t.Parts[:min(1, len(t.Parts))]
+		t.Counters.Noticed = nil // see withoutNotices
 		a.Tables = append(a.Tables, t)
 	})
 	return a

@@ -77,7 +77,8 @@ func declaresMarshaler(t reflect.Type) bool {
 // CheckMapKey reports a key type whose equal values a Go map may not find.
 func (b Boundary) CheckMapKey(t reflect.Type) {
 	if how := comparesIdentity(t); how != "" {
-		b.Add(fmt.Sprintf("a Go map compares %s, so keys of type %.120v may not be found: use data.SharedLookup", how, t), 0)
+		const text = "a Go map compares %s, so keys of type %.120v may not be found: use data.SharedLookup"
+		b.Add(fmt.Sprintf(text, how, t), 0)
 	}
 }
 
