@@ -165,6 +165,9 @@ func TestSource_SkipsTheBadRecordsOfAnExport(t *testing.T) {
 	out := t.TempDir()
 	files := sdktest.Run(t, copied.WrittenRows(data.AsJSONLines, "day"), in.To(out))
 	got := read(t, data.JSONLines[row](out))
+	if files[0].Path != out+"/day=1/part-00000.jsonl" {
+		t.Errorf("the directory is not spelled like the argument: %s", files[0].Path)
+	}
 	if len(files) != 2 || files[1].Skipped != 1 || !maps.Equal(got, map[string]int{`{"Day":1,"N":2}`: 1}) {
 		t.Errorf("read %v from %+v", got, files)
 	}

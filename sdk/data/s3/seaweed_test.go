@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -131,6 +132,20 @@ func startSeaweed(t *testing.T) *store {
 	}
 }
 
+// awaitListener waits for a process to start. A new client gives up sooner than a busy machine needs.
+func awaitListener(t *testing.T, address string) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			must(t, conn.Close())
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
 // startNode starts a node's process, and returns a client and a source of workers' commands.
 func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
 	fanfold, err := exec.LookPath("fanfold")
@@ -140,6 +155,7 @@ func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
 	ports := freePorts(t, 2)
 	address := "127.0.0.1:" + ports[0]
 	start(t, exec.Command(fanfold, "server", "--id", "n1", "--data", t.TempDir(), "--api", address, "--raft", "127.0.0.1:"+ports[1]))
+	awaitListener(t, address)
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{address}})
 	must(t, err)
 	t.Cleanup(func() { _ = client.Close() })

@@ -47,6 +47,7 @@ func Divide(all []format.Field, by []string, textOf func(reflect.Type) Text) (*C
 			return nil, fmt.Errorf("the directory column %q is repeated, or is not one of %q", name, names)
 		}
 		column := directoryColumn{Field: c.rest[i], text: timeText}
+		column.Name = name // "day" gives day=..., also for a field Day
 		t := column.Type
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
