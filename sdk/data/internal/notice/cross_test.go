@@ -106,7 +106,7 @@ func TestValues_ArriveIntactOrTheJobNamesTheField(t *testing.T) {
 		{field: "Wrapped", value: awkward{Wrapped: stamp{moment}}},
 		{field: "Huge", value: awkward{Huge: new(big.Int).Lsh(big.NewInt(1), 100)}},
 		{field: "Level", value: awkward{Level: slog.LevelWarn + 1}},
-		{field: "Dynamic", value: awkward{Dynamic: "12"}, noticed: cells},
+		{field: "Dynamic", value: awkward{Dynamic: "12"}, noticed: cells + "|parquet"},
 		{field: "Lists", value: awkward{Lists: map[string][]int{"": {1, -1}}}},
 		{
 			field: "Amounts", value: awkward{Amounts: map[string]big.Int{"a": *big.NewInt(1)}},

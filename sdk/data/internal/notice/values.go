@@ -166,6 +166,8 @@ func (c compiler) cell(p place) Check {
 func (c compiler) dynamic(p place) Check {
 	if p.medium == Parquet {
 		p.medium = JSON
+		text := p.name + " is written as JSON, which parquet.Rows reads into an any as text: use a concrete type"
+		return all(c.of(p), c.when(hasContent, text))
 	}
 	return inTarget(func(v reflect.Value) {
 		if check := c.of(p.with(v.Type(), true)); check != nil {
