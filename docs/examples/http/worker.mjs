@@ -35,7 +35,8 @@ async function post(path, body, waitMs = 0) {
       const response = await fetch(`${addresses[tried]}/v1/worker/${path}`, { method: "POST", headers, body, signal });
       if (response.ok) return { ...(await response.json()), sent };
       const message = `HTTP ${response.status}: ${await response.text()}`;
-      if (response.status < 500 && response.status !== 429) return { refused: response.status, message };
+      const unrouted = response.status === 404 && session; // the address has worked, so a proxy has lost its route
+      if (response.status < 500 && response.status !== 429 && !unrouted) return { refused: response.status, message };
       throw new Error(message);
     } catch (error) {
       console.warn(`${path}: ${error.message}`);

@@ -8,7 +8,7 @@ HANDLERS = {
   "ruby.shout" => ->(input, _task) { { text: input["text"].upcase } }
 }.freeze
 SLOTS = 8
-TTL = 15 # seconds
+TTL = 15 # seconds; it must exceed the longest native call that keeps the interpreter's lock
 DRAIN = 20 # seconds; at shutdown, tasks have half of it to finish, and the other half to stop
 
 ADDRESSES = ENV.fetch("FANFOLD_ADDR", "127.0.0.1:7400").split(",").map { |a| a.include?("://") ? a : "http://#{a}" }
@@ -30,6 +30,8 @@ def post(path, json, wait = 0)
 
   message = "HTTP #{response.code}: #{text(response.body)}"
   raise IOError, message if response.code.to_i >= 500 || response.code == "429"
+  # With a session, the address has worked, so a proxy has lost its route.
+  raise IOError, message if response.code == "404" && JSON.parse(json, max_nesting: false)["session"]
 
   { "refused" => response.code, "message" => message }
 rescue IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError, Net::HTTPBadResponse, JSON::ParserError => e

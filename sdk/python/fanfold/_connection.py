@@ -78,8 +78,7 @@ class Connection(threading.Thread):
                 node, proxied = self._nodes.survey(node, _DIRECT_WAIT)
                 self._connect(node, proxied)
             except Refused as e:
-                # STALE: the session expired, and the next hello opens a new one.
-                if not self._session.closed and not e.passing and e.error.code != "STALE":
+                if not self._session.closed and not self._passes(e):
                     self.error = e.error
                     return
                 pause, leader = e.error.retry_after, e.leader
@@ -94,6 +93,11 @@ class Connection(threading.Thread):
             self._tries = min(self._tries + 1, 4)
             if not redirected and not self._session.closed:
                 time.sleep(pause + random.uniform(0.001, 0.025 * 2**self._tries))
+
+    def _passes(self, e: Refused) -> bool:
+        if e.error.code == "HTTP":  # a proxy's own answer; at the start, the address may be wrong
+            return self._welcomed is not None
+        return e.passing or e.error.code == "STALE"  # the next hello opens a new session
 
     def _warn(self, why: Exception) -> None:
         name = self._session.name

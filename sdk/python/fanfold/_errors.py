@@ -21,6 +21,7 @@ class Error(Exception):
 
     code = ""
     bulk: BulkProgress | None = None  # set on an error that interrupted Client.submit_many
+    _unrouted = False  # the response was a 404 that no node has written
 
     def __init__(self, message: str, code: str = "", retry_after: float = 0.0) -> None:
         super().__init__(message)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import base64
 import itertools
+import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 from ._client import Client
 from ._context import CALL_HEADER, Context, StopSignal
@@ -18,6 +19,26 @@ from ._values import base
 Emit = Callable[[tuple[Any, ...]], None]
 
 _HISTORY_TIMEOUT = 5.0
+_ROUTE_PAUSE = 0.2
+
+T = TypeVar("T")
+
+
+def routed(call: Callable[[], T], timeout: float) -> T:
+    """Makes a call for a leased task, and treats a proxy's 404 like any other outage.
+
+    The task has arrived from the same address, so the proxy has only lost its route for now.
+    """
+    give_up = time.monotonic() + timeout
+    while True:
+        try:
+            return call()
+        except Error as e:
+            if not e._unrouted:
+                raise
+            if time.monotonic() > give_up:
+                raise Unavailable(str(e)) from e
+        time.sleep(_ROUTE_PAUSE)
 
 
 def context_of(
@@ -121,7 +142,7 @@ class _ClusterHost:
         """Repeats a call for as long as an outage lasts, which would otherwise fail the task."""
         while True:
             try:
-                return call()
+                return routed(call, self._client.timeout)
             except OverBudget:
                 raise
             except Unavailable as e:

@@ -18,6 +18,7 @@ from ._errors import Error, Invalid, Unavailable
 from ._event_loop import Scope
 from ._expiry import retry_has_expired
 from ._hooks import Hooks
+from ._host import routed
 from ._numbers import exact_value_of
 from ._outcome import DIRECTIVES, RELEASE, UNSTARTED, Outcome, failure
 from ._output import flush
@@ -126,7 +127,8 @@ class Runner:
                     "namespace": self.client.namespace,
                     "task": message["task"],
                 }
-                doc = self.client.nodes.read(ask, self.client.timeout)
+                timeout = self.client.timeout
+                doc = routed(lambda: self.client.nodes.read(ask, timeout), timeout)
             else:
                 doc = base64.b64decode(message.pop("input", ""))
         except Unavailable as e:  # it has taken the client's whole timeout, so this cannot spin
@@ -145,7 +147,7 @@ class Runner:
             return RELEASE  # the task has caught its interruption, so its work is not finished
         while True:
             try:
-                return {"result": self.client.upload(doc)}
+                return {"result": routed(lambda: self.client.upload(doc), self.client.timeout)}
             except Unavailable:
                 if stop.cause not in ("", "timeout"):
                     return RELEASE

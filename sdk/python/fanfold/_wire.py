@@ -337,10 +337,12 @@ def refused(status: int, after: str, body: bytes) -> Refused:
         error = json.loads(body)
     except ValueError:
         error = None
-    if isinstance(error, dict) and "code" in error:
+    if isinstance(error, dict) and isinstance(error.get("code"), str):  # a gateway may put the status there
         return refused_by(error)
     if status == 404:
-        return Refused(refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first"))
+        missing = refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first")
+        missing._unrouted = True
+        return Refused(missing)
     if status == 413:
         why = "a proxy in front of the nodes rejected the request as too large: raise its limit"
         return Refused(refusal("TOO_LARGE", why))

@@ -40,6 +40,8 @@ export interface Route {
 }
 
 export class Nodes {
+  /** A worker was welcomed here, so a 404 means that a proxy has lost its route for now. */
+  hasSession = false;
   readonly namespace: string;
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
@@ -106,7 +108,11 @@ export class Nodes {
       request.on("response", resolve).on("error", (error) => reject(this.#connectionError(node, error)));
     });
     this.#unreached = undefined;
-    if (response.statusCode !== 200) throw responseError(response, await readBody(response));
+    if (response.statusCode !== 200) {
+      const error = responseError(response, await readBody(response));
+      const unrouted = this.hasSession && response.statusCode === 404 && error.code === "HTTP";
+      throw unrouted ? new FanfoldError("UNAVAILABLE", error.message) : error;
+    }
     this.#answered = true;
     return response;
   }

@@ -84,7 +84,7 @@ export class Connection implements Listener {
         await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
         const error = asFanfoldError(thrown);
-        // STALE: the session has expired, and the next hello opens another. HTTP: a proxy has lost its route.
+        // STALE: the session has expired, and the next hello opens another. HTTP: a proxy has answered.
         const passes = isTransient(error.code) || error.code === "STALE" || (link && ["HTTP", "INTERNAL"].includes(error.code));
         if (!passes) throw error;
         if (now() > warnAt && !trusted) {
@@ -110,6 +110,7 @@ export class Connection implements Listener {
       for (const old of [this.#link, ...this.#unanswered]) old?.close();
       this.#unanswered = [];
       this.#link = link;
+      this.nodes.hasSession = true;
       session.welcome(first.welcome!, sent);
       session.receive(first);
       void this.#serve(link);

@@ -39,7 +39,10 @@ export interface WorkerEvents {
   failed: [context: Context, error: unknown, dead: boolean];
   /** Something needs attention, such as an outage. Without a listener, it goes to `console.warn`. */
   warning: [message: string];
-  /** The worker has stopped, for example because its token was rejected. Without a listener, the process exits. */
+  /**
+   * The worker has stopped, for example because its token was rejected. Without a listener, the
+   * error goes to `console.error`, and `process.exitCode` becomes 1.
+   */
   error: [error: FanfoldError];
 }
 
@@ -104,7 +107,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
       this.#onEnded();
       this.#runner.stopAll();
       this.#onConnected.reject(this.#error ?? new FanfoldError("CLOSED", "the worker is closed"));
-      if (this.#error) this.emit("error", this.#error);
+      if (this.#error) this.#reportStop(this.#error);
     });
     process.nextTick(() => this.#warnOfUnserved(byName.values(), slots)); // once the caller has added its listeners
   }
@@ -136,6 +139,16 @@ export class Worker extends EventEmitter<WorkerEvents> {
     if (drain !== undefined || !this.#closing) this.#thread.postMessage(["close", drain ?? defaultDrain] satisfies ToSession);
     this.#closing = true;
     await this.ended;
+  }
+
+  /** An `error` event without a listener would end the process, which may be a web server too. */
+  #reportStop(error: FanfoldError): void {
+    if (this.listenerCount("error") > 0) {
+      this.emit("error", error);
+      return;
+    }
+    console.error("fanfold: the worker has stopped:", error);
+    process.exitCode ??= 1;
   }
 
   /** It is no error, because a submission can choose another queue. */
