@@ -25,7 +25,9 @@ var nodeExample = example{
 	file: "worker.mjs", handlers: "handlers.mjs", table: "const handlers = {\n",
 	include: "import added from %q;\n", spread: "...added,\n",
 	settings: func(w *world) map[string]any {
-		return map[string]any{"const slots": slots, "const ttlMs": w.lease.Milliseconds(), "const drainMs": w.drain.Milliseconds()}
+		return map[string]any{
+			"const slots": w.slots, "const ttlMs": w.lease.Milliseconds(), "const drainMs": w.drain.Milliseconds(),
+		}
 	},
 }
 
@@ -33,7 +35,7 @@ var rubyExample = example{
 	file: "worker.rb", handlers: "handlers.rb", table: "HANDLERS = {\n",
 	include: "require %q\n", spread: "**Conformance::HANDLERS,\n",
 	settings: func(w *world) map[string]any {
-		return map[string]any{"SLOTS": slots, "TTL": int(w.lease.Seconds()), "DRAIN": int(w.drain.Seconds())}
+		return map[string]any{"SLOTS": w.slots, "TTL": int(w.lease.Seconds()), "DRAIN": int(w.drain.Seconds())}
 	},
 }
 

@@ -3,18 +3,8 @@
 package conformance
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
-	"io"
-	"log"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
-	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -51,6 +41,33 @@ func blockedRuntime(w *world) {
 	blocker.wantOneRun()
 	neighbor.finish()
 	neighbor.wantOneRun()
+}
+
+// Heartbeats need no thread that handlers can take. There are many slots, because a runtime's shared
+// thread pool would grow past a few blocked threads within the lease.
+func blockedSlots(w *world) {
+	w.slots = 50
+	w.startWorkerWithShortLease()
+	var jobs []*actJob
+	for range w.slots {
+		jobs = append(jobs, w.act(action{Do: "occupy"}))
+	}
+	for _, j := range jobs {
+		j.awaitEvents("start")
+	}
+	(&actJob{w: w, name: "occupy"}).letFinish()
+	w.eventually("a handler blocks", func() bool { // on an event loop, only one gets that far
+		return slices.ContainsFunc(jobs, func(j *actJob) bool { return len(j.events()) > 1 })
+	})
+	time.Sleep(2 * *shortLease)
+	for _, j := range jobs {
+		j.letFinish()
+	}
+	for _, j := range jobs {
+		w.wantResult(j.id, marshal(j.name))
+		j.wantEvents("start", "blocked")
+		j.wantAttempts("SUCCESS")
+	}
 }
 
 // Workers and clients know all nodes, and continue with the next leader.
@@ -131,83 +148,4 @@ func lostSession(w *world) {
 	if got := slices.Sorted(slices.Values(j.events())); !slices.Equal(got, []string{"start", "start", "stop lost"}) {
 		w.Errorf("the events are %q", j.events())
 	}
-}
-
-// Behind a proxy that carries no streams and loses responses, every job is created and run once.
-func behindProxy(w *world) {
-	cluster := newNodes(w.T, 1)
-	proxy := newLossyProxy(w, cluster.layout[0].API)
-	cluster.flags = []string{"--api-advertise", proxy.Listener.Addr().String()} // no way around it
-	w.use(cluster.start())
-	w.env["FANFOLD_ADDR"] = proxy.URL + proxyPrefix
-	w.startWorker()
-	for range 4 {
-		j := w.started("hold")
-		j.finish()
-		j.wantOneRun()
-	}
-	w.wantResult(w.submit("echo", chunkedText), chunkedText)
-	if !w.driver.has(client) {
-		return
-	}
-
-	c, before := w.startClient(), w.countJobs()
-	for i := range 4 {
-		c.wantResult(c.submit("echo", fmt.Sprint(i)), fmt.Sprint(i))
-	}
-	for range 3 {
-		c.call(request{Op: "bulk", Task: w.prefix + ".echo", Inputs: numbers(5)})
-	}
-	if got := w.countJobs() - before; got != 4+3*5 {
-		w.Errorf("%d submissions have created %d jobs", 4+3*5, got)
-	}
-}
-
-func (w *world) countJobs() (n int) {
-	for _, err := range w.api.List(w.limited(), sdk.JobFilter{}) {
-		w.must(err)
-		n++
-	}
-	return n
-}
-
-const proxyPrefix = "/fanfold"
-
-// newLossyProxy starts an HTTP/1.1 proxy that reads each request whole before it forwards it. Of
-// the responses on each path it loses the first and then every third, after the node has acted.
-func newLossyProxy(w *world, node string) *httptest.Server {
-	var mu sync.Mutex
-	responses := map[string]int{}
-	forward := &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) {
-			r.SetURL(&url.URL{Scheme: "http", Host: node})
-			r.SetXForwarded()
-		},
-		ModifyResponse: func(r *http.Response) error {
-			mu.Lock()
-			defer mu.Unlock()
-			responses[r.Request.URL.Path]++
-			if responses[r.Request.URL.Path]%3 == 1 {
-				return io.ErrUnexpectedEOF // becomes 502 Bad Gateway
-			}
-			return nil
-		},
-		Transport: &http.Transport{},
-		ErrorLog:  log.New(io.Discard, "", 0),
-	}
-	proxy := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		path, ok := strings.CutPrefix(r.URL.Path, proxyPrefix)
-		if err != nil || !ok {
-			http.NotFound(out, r)
-			return
-		}
-		r.URL.Path, r.Body, r.ContentLength, r.TransferEncoding = path, io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
-		forward.ServeHTTP(out, r)
-	}))
-	w.Cleanup(func() {
-		proxy.CloseClientConnections()
-		proxy.Close()
-	})
-	return proxy
 }

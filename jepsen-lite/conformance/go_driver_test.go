@@ -47,12 +47,14 @@ func runGoDriver(role string) (exitCode int) {
 func goWorker(client *sdk.Client) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	milliseconds := func(variable string) time.Duration {
-		n, _ := strconv.Atoi(os.Getenv(variable)) // 0 selects the default
-		return time.Duration(n) * time.Millisecond
+	setting := func(name string) int {
+		n, _ := strconv.Atoi(os.Getenv("CONFORMANCE_" + name)) // the suite has written it
+		return n
 	}
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{
-		Queues: map[string]int{"default": slots}, LeaseTTL: milliseconds("CONFORMANCE_LEASE_MS"), DrainTimeout: milliseconds("CONFORMANCE_DRAIN_MS"),
+		Queues:       map[string]int{"default": setting("SLOTS")},
+		LeaseTTL:     time.Duration(setting("LEASE_MS")) * time.Millisecond,
+		DrainTimeout: time.Duration(setting("DRAIN_MS")) * time.Millisecond,
 	})
 	prefix := os.Getenv("CONFORMANCE_PREFIX")
 	worker.Register(sdk.NewTask(prefix+".echo", func(_ context.Context, in any) (any, error) { return in, nil }), sdk.NewTask(prefix+".act", goAct))
@@ -98,6 +100,14 @@ func goAct(ctx context.Context, a action) (any, error) {
 		for began := time.Now(); time.Since(began) < time.Duration(a.N)*time.Millisecond; {
 		}
 		return a.ID, nil
+	case "occupy":
+		if err := (action{ID: "occupy"}).hold(ctx); err != nil {
+			return nil, err
+		}
+		a.record("blocked")
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		ctx = context.WithoutCancel(ctx)
 	case "large":
 		return strings.Repeat("x", a.N), nil
 	case "submit":

@@ -34,6 +34,7 @@ func (w *world) command(role string) *exec.Cmd {
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "FANFOLD_") })
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+absolute(w.T, *source, "sdk/python"),
 		"CONFORMANCE_NAMESPACE="+w.namespace, "CONFORMANCE_PREFIX="+w.prefix, "CONFORMANCE_DIR="+w.dir,
+		fmt.Sprint("CONFORMANCE_SLOTS=", w.slots),
 		fmt.Sprint("CONFORMANCE_LEASE_MS=", w.lease.Milliseconds()), fmt.Sprint("CONFORMANCE_DRAIN_MS=", w.drain.Milliseconds()))
 	for name, value := range w.env {
 		cmd.Env = append(cmd.Env, name+"="+value)

@@ -5,6 +5,7 @@ package conformance
 import (
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -53,6 +54,8 @@ const (
 	errorOptions   feature = "permanent and declared errors"
 	progress       feature = "progress and logs"
 	blocking       feature = "heartbeats that are independent of its handlers"
+	ownThread      feature = "a thread for heartbeats"
+	routeRetries   feature = "retries after a proxy's 404"
 	embedding      feature = "a shutdown that is separate from the end of its process"
 	mutualTLS      feature = "client certificates"
 	errorCallbacks feature = "error callbacks"
@@ -75,12 +78,12 @@ func builtInDrivers(t *testing.T) []driver {
 	plain := []feature{client, namespaces, errorOptions, progress, blocking, embedding, mutualTLS, errorCallbacks, stopReasons}
 	thin := []feature{progress, embedding, errorCallbacks, stopReasons} // their workers use /v1/
 	return []driver{
-		{name: "go", command: []string{self, goDriverArgument}, lacks: []feature{errorCallbacks}},
+		{name: "go", command: []string{self, goDriverArgument}, lacks: []feature{errorCallbacks, routeRetries}},
 		{name: "python", command: python("processes")},
 		{name: "python-threads", command: python("threads"), lacks: []feature{client, blocking}}, // its client is the same
 		{name: "ruby", command: []string{"ruby", "-I", absolute(t, *source, "sdk/ruby/lib"), absolute(t, "drivers/driver.rb")}, lacks: thin},
 		{name: "dotnet", command: []string{"fanfold-dotnet-driver"}, lacks: thin}, // .ci/dotnet builds it
-		{name: "node-example", command: []string{"node"}, lacks: plain, example: &nodeExample},
+		{name: "node-example", command: []string{"node"}, lacks: append(plain, ownThread), example: &nodeExample},
 		{name: "ruby-example", command: []string{"ruby"}, lacks: plain, example: &rubyExample},
 	}
 }
@@ -124,6 +127,9 @@ var scenarios = []scenario{
 	{"HiddenLeader", hiddenLeader, ""},
 	{"Failover", failover, ""},
 	{"LostSession", lostSession, ""},
+	{"BlockedSlots", blockedSlots, ownThread},
+	{"ProxyErrors404", proxyErrors(http.StatusNotFound), ""},
+	{"ProxyErrors502", proxyErrors(http.StatusBadGateway), ""},
 	{"Heartbeats", heartbeats, ""},
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},

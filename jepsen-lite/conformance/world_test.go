@@ -36,19 +36,20 @@ type world struct {
 	// These apply to the driver processes that start next.
 	env          map[string]string
 	lease, drain time.Duration
+	slots        int
 
 	ctx    context.Context // canceled when a worker exits unexpectedly
 	cancel context.CancelCauseFunc
 }
 
-const slots = 4 // of every worker
+const slots = 4 // of a worker, unless its scenario sets another number
 
 var worlds atomic.Int64
 
 func newWorld(t *testing.T, d driver, c *nodes) *world {
 	w := &world{
 		T: t, driver: d, prefix: fmt.Sprint("s", worlds.Add(1)), namespace: "default", dir: t.TempDir(),
-		env: map[string]string{}, lease: time.Minute, drain: 2 * *waitLimit,
+		env: map[string]string{}, lease: time.Minute, drain: 2 * *waitLimit, slots: slots,
 	}
 	if d.has(namespaces) {
 		w.namespace = w.prefix

@@ -104,6 +104,10 @@ def act(action: dict[str, Any]) -> Any:
         case "block":
             ctypes.PyDLL(None).poll(None, 0, n)  # PyDLL keeps the interpreter's lock
             return name
+        case "occupy":
+            ignore("occupy")
+            record(name, "blocked")
+            return ignore(name)
         case "large":
             return "x" * n
         case "submit":
@@ -169,7 +173,8 @@ def main(pool: str, role: str) -> None:
     lingers = "CONFORMANCE_LINGER" in os.environ
     if lingers:
         pool = "threads"  # the process pool kills its tasks at the end of a shutdown
-    app.worker(pool=pool, concurrency=4, lease=lease, drain=drain).run()
+    slots = int(os.environ["CONFORMANCE_SLOTS"])
+    app.worker(pool=pool, concurrency=slots, lease=lease, drain=drain).run()
     if lingers:
         app.client.close()
         record("worker", "stopped")

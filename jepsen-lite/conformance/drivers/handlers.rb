@@ -30,6 +30,12 @@ module Conformance
     id
   end
 
+  def self.occupy(id)
+    hold("occupy", {})
+    record(id, "blocked")
+    hold(id, {})
+  end
+
   def self.act(action, task)
     id, n = action.values_at("id", "n")
     record(id, "start")
@@ -38,6 +44,7 @@ module Conformance
     when "fail" then task["attempt"] <= n ? raise(action["text"]) : task["attempt"]
     when "odd" then n < ODD_OUTCOMES.size ? ODD_OUTCOMES[n].call : "none"
     when "large" then "x" * n
+    when "occupy" then occupy(id)
     when "ignore" then hold(id, {})
     else hold(id, task)
     end

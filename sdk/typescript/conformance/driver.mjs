@@ -40,9 +40,11 @@ const misdeeds = [
 ];
 
 const note = (id, line) => appendFileSync(join(CONFORMANCE_DIR, id), `${line}\n`);
+const released = (id) => existsSync(join(CONFORMANCE_DIR, `${id}.go`));
+const blockFor = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
 async function hold(id, signal) {
-  while (!existsSync(join(CONFORMANCE_DIR, `${id}.go`))) {
+  while (!released(id)) {
     if (signal?.aborted) {
       note(id, `stop ${signal.reason.kind}`);
       throw signal.reason;
@@ -63,7 +65,13 @@ function work() {
     hold: ({ id }, { signal }) => hold(id, signal),
     ignore: ({ id }) => hold(id),
     block({ id, n }) {
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, n);
+      blockFor(n);
+      return id;
+    },
+    async occupy({ id }) {
+      await hold("occupy");
+      note(id, "blocked");
+      while (!released(id)) blockFor(20);
       return id;
     },
     large: ({ n }) => "x".repeat(n),
@@ -78,7 +86,8 @@ function work() {
     note(input.id, "start");
     return actions[input.do](input, context);
   });
-  const worker = ff.worker([echo, act], { concurrency: 4, leaseTtl: Number(CONFORMANCE_LEASE_MS) });
+  const concurrency = Number(process.env.CONFORMANCE_SLOTS);
+  const worker = ff.worker([echo, act], { concurrency, leaseTtl: Number(CONFORMANCE_LEASE_MS) });
   process.once("SIGTERM", async () => {
     await worker.close({ drain: Number(CONFORMANCE_DRAIN_MS) });
     if (!process.env.CONFORMANCE_LINGER) process.exit(0); // a handler that ignores its signal would keep the process alive
