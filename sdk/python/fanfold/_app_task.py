@@ -6,6 +6,7 @@ import asyncio
 import dataclasses
 import functools
 import inspect
+import logging
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timezone
@@ -14,7 +15,7 @@ from typing import Any, Generic, NoReturn, ParamSpec, TypeVar
 from ._async_client import AsyncJob
 from ._async_result import AsyncResult
 from ._canvas import Signature
-from ._celery_names import ExplainsMissing, equivalent
+from ._celery_names import ExplainsMissing, reject_options, warn_of_celery_names
 from ._client import Client
 from ._context import Permanent, RetryAfter, running
 from ._convert import convert
@@ -30,6 +31,7 @@ from ._submission import decoder_of
 from ._task import Task, by_reference
 from ._task_options import not_negative, submit_options
 from ._values import Span, instant
+from ._warnings import warn_once
 
 P = ParamSpec("P")
 R = TypeVar("R")  # the job's result
@@ -49,6 +51,7 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         functools.update_wrapper(self, function, updated=())
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise Invalid(f"task {declared.name} is a generator: return a list instead")
+        warn_of_celery_names(declared.name, function)
         self.name = declared.name
         self.max_retries = None if declared.retry.attempts is None else declared.retry.attempts - 1
         self._function = function
@@ -147,8 +150,7 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         **unknown: NoReturn,
     ) -> NoReturn:
         """Ends this attempt by raising RetryAfter, or Permanent if no retries are left."""
-        if unknown:
-            raise TypeError(f"retry has no option {min(unknown)}; {equivalent(min(unknown))}")
+        reject_options("retry", unknown)
         exc = exc or sys.exc_info()[1]
         context = running.get(None)
         if context is None and exc is not None:
@@ -178,6 +180,8 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
             again.after_ms = 0  # the policy's delay
         if self.max_retries is not None and raised > self.max_retries + 1:
             again._max_attempts = raised
+        if context:
+            context._retrying.add(self.name)
         raise again from exc
 
     def _errback_parameters(self, told: int) -> Parameters:
@@ -216,9 +220,16 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         return self._encode(await coroutine)
 
     def _encode(self, result: Any) -> Any:
-        c = running.get(None) if self.definition._ignores_result else None
-        if c and c.workflow == c.step == self.name:  # as in Celery, a later step still gets it
-            return None
+        c = running.get(None)
+        if c and self.name in c._retrying:
+            lost = (
+                f"task {self.name} has caught the exception of self.retry, so it is not retried: "
+                "let fanfold.RetryAfter pass"
+            )
+            warn_once(lost)
+            c.log(lost, logging.WARNING)
+        if c and self.definition._ignores_result and c.workflow == c.step == self.name:
+            return None  # as in Celery, a later step still gets it
         try:
             return convert(f"{self.name}: the result", self._parameters.result.encode, result)
         except BadArguments as e:  # another attempt would repeat the work and fail here again

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
-from ._celery_names import ExplainsMissing
+from ._celery_names import ExplainsMissing, reject_options
+from ._errors import NotFound
 from ._job import STATE_VIEW, Job
 
 if TYPE_CHECKING:
@@ -30,8 +31,11 @@ class AsyncResult(ExplainsMissing):
         if status.ended:
             return "REVOKED" if status.state == "CANCELED" else status.state
         doing = status.activity.state if status.activity else ""
-        if doing == "STARTED":
-            return str(self._job._client.views(self.id).get(STATE_VIEW, {}).get("state") or doing)
+        finishing = doing == "PAUSED" and any(step.running for step in status.steps)
+        if doing == "STARTED" or finishing:
+            return str(
+                self._job._client.views(self.id).get(STATE_VIEW, {}).get("state") or "STARTED"
+            )
         return doing if doing == "RETRY" else "PENDING"
 
     @property
@@ -49,7 +53,16 @@ class Control(ExplainsMissing):
     def __init__(self, app: App) -> None:
         self._app = app
 
-    def revoke(self, task_id: str | Iterable[str], terminate: bool = False) -> None:
-        """Calls Job.revoke for one ID or several."""
+    def revoke(
+        self, task_id: str | Iterable[str], terminate: bool = False, **unknown: NoReturn
+    ) -> None:
+        """Calls Job.revoke for one ID or several. An unknown ID raises NotFound at the end."""
+        reject_options("revoke", unknown)
+        missing = None
         for one in [task_id] if isinstance(task_id, str) else task_id:
-            Job(self._app.client, one).revoke(terminate=terminate)
+            try:
+                Job(self._app.client, one).revoke(terminate=terminate)
+            except NotFound as e:  # an old job in the list must not let the others run
+                missing = missing or e
+        if missing:
+            raise missing

@@ -9,10 +9,11 @@ import dataclasses
 import functools
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeGuard, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypeGuard, TypeVar
 
 from ._async_client import AsyncJob
 from ._canvas_graph import Builder, Built, Feed
+from ._celery_names import ExplainsMissing, reject_options
 from ._containers import collection
 from ._eager import Done, EagerResult, LocalJob, joined
 from ._errback import Errback, Request, about_failure, errback_batch
@@ -23,8 +24,9 @@ from ._parameters import Arguments
 from ._step import has_step
 from ._submission import Decoder
 from ._task import Task
-from ._task_options import submit_options
+from ._task_options import not_negative, submit_options
 from ._values import Span
+from ._warnings import warn_once
 
 if TYPE_CHECKING:
     from ._app_task import BoundTask
@@ -33,7 +35,7 @@ if TYPE_CHECKING:
 C = TypeVar("C", bound="Canvas")
 
 
-class Canvas(ABC):
+class Canvas(ExplainsMissing, ABC):
     """A signature, chain, group or chord. `a | b` is chain(a, b)."""
 
     _links: tuple[Canvas, ...] = ()
@@ -80,6 +82,8 @@ class Canvas(ABC):
         whole, feed = self._called(
             args, kwargs, options.pop("link", None), options.pop("link_error", None)
         )
+        if isinstance(whole, Signature):
+            whole._override(options)
         one_task = isinstance(self, Signature)
         name = self.task.name if isinstance(self, Signature) else type(self).__name__
         if isinstance(self, Signature) and whole._links and self.task.definition._ignores_result:
@@ -212,12 +216,20 @@ class Signature(Canvas):
         queue: str | None = None,
         priority: int | None = None,
         countdown: Span | None = None,
+        **unknown: NoReturn,
     ) -> Signature:
         """Sets options of this call."""
+        reject_options("set", unknown)
         given = {"queue": queue, "priority": priority}
         self._options = self._options | {k: v for k, v in given.items() if v is not None}
-        self._countdown = self._countdown if countdown is None else countdown
+        self._countdown = self._countdown if countdown is None else not_negative(countdown)
         return self
+
+    def _override(self, options: Mapping[str, Any]) -> None:
+        """As in Celery, the options of apply_async replace those of `set`."""
+        self.set(queue=options.get("queue") or None)
+        if options.get("countdown") is not None:
+            self._countdown = None
 
     def _step(self, builder: Builder) -> Task[Any, Any]:
         """The task without its conversion, for an input that is already JSON."""
@@ -252,6 +264,8 @@ class Signature(Canvas):
         return 1 if self.task._parameters.takes_one else 3
 
     def _as_errback(self, builder: Builder) -> Errback:
+        if self._countdown:
+            warn_once(f"task {self.task.name}: countdown has no effect on an error callback")
         doc = self.task._errback_parameters(self._told()).encode(self.args, self.kwargs)
         return Errback(self._step(builder), doc, self._told())
 

@@ -122,6 +122,8 @@ class Context:
     _crashes: int = 0  # included in `attempt`
     _max_attempts: int = 0  # 0 if the node does not tell
     _sent_by_name: bool = False  # see CALL_HEADER
+    # The tasks whose self.retry has raised RetryAfter in this attempt.
+    _retrying: set[str] = field(default_factory=set, repr=False, compare=False)
 
     @property
     def last_attempt(self) -> bool:

@@ -9,12 +9,14 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._attempt import Attempt, Fence, fence_of
+from ._context import CALL_HEADER
 from ._errors import Error
 from ._failure_log import FailureLog
 from ._lane import HOLD, Lane
 from ._outbox import Outbox
 from ._outcome import RELEASE, UNSTARTED, Outcome, plain_failure
 from ._pool import Events, Pool
+from ._sent_by_name import complete_assignment
 from ._task import Task
 from ._values import millis
 
@@ -52,6 +54,8 @@ class Dispatcher:
         self._failures = FailureLog()
 
     def assign(self, message: dict[str, Any], session: str, now: float) -> None:
+        if CALL_HEADER in message.get("headers", ()) and message["kind"] in self._tasks:
+            complete_assignment(message, self._tasks[message["kind"]])
         a = Attempt(message, session, now)
         if a.fence in self.attempts or a.fence in self.outbox.unanswered:
             return
@@ -62,8 +66,9 @@ class Dispatcher:
         self._lane(a).waiting.append(a)
         self._fill(self._lane(a), now)
 
-    def revoke(self, fence: dict[str, Any], cause: str) -> None:
-        if a := self.attempts.get(fence_of(fence)):
+    def revoke(self, fence: dict[str, Any], cause: str, let_finish: bool = False) -> None:
+        a = self.attempts.get(fence_of(fence))
+        if a and (a.started is None or not let_finish):
             a.gone |= cause == "lost"
             self.stop(a, cause)
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from ._celery_names import ExplainsMissing
 from ._client import Client
 from ._context import Permanent, Snooze
 from ._errors import Error, JobFailed, Unavailable
@@ -25,7 +26,7 @@ ERRBACK_WORKFLOW = "fanfold.on_error"
 
 
 @dataclass(frozen=True)
-class Request:
+class Request(ExplainsMissing):
     """An attempt, in Celery's terms. fanfold.current() has more."""
 
     id: str  # the job's ID, or within a workflow the task's idempotency key

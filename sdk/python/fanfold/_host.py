@@ -13,6 +13,7 @@ from ._context import CALL_HEADER, Context, StopSignal
 from ._errors import Error, OverBudget, Unavailable
 from ._expiry import visible
 from ._outcome import PROCESS_DIED
+from ._revoke import REVOKED
 from ._values import base
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
@@ -136,7 +137,12 @@ class _ClusterHost:
             "shard": task.get("shard", 0),
         }
         request = {"session": self._session, **place, **fields}
-        self._persist(lambda: self._client.call(method, request))
+        try:
+            self._persist(lambda: self._client.call(method, request))
+        except Error as e:
+            # The task of a revoked job is meant to finish, although the job stores nothing more.
+            if e.code != "CANCELED" or REVOKED not in str(e):
+                raise
 
     def _persist(self, call: Callable[[], dict[str, Any]]) -> dict[str, Any]:
         """Repeats a call for as long as an outage lasts, which would otherwise fail the task."""

@@ -6,13 +6,15 @@ import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, NoReturn, TypeVar, overload
 
+from ._celery_names import ExplainsMissing, reject_options
 from ._errors import JobError, NotEnded
 from ._expiry import visible
 from ._failures import Remains
 from ._numbers import exact_value_of
 from ._results import FINAL_STATES, Parser, wait_for_result
+from ._revoke import revoke
 from ._values import Span, moment, value_of
 
 if TYPE_CHECKING:
@@ -102,7 +104,7 @@ def status_of(job: dict[str, Any]) -> JobStatus:
     )
 
 
-class Job(Generic[T]):
+class Job(ExplainsMissing, Generic[T]):
     """A submitted job whose result has the type T."""
 
     def __init__(
@@ -126,12 +128,13 @@ class Job(Generic[T]):
     def result(self, timeout: Span | None = None, *, propagate: Literal[True] = True) -> T: ...
     @overload
     def result(self, timeout: Span | None = None, *, propagate: bool) -> Any: ...
-    def result(self, timeout: Span | None = None, *, propagate: bool = True) -> Any:
+    def result(self, timeout: Span | None = None, *, propagate: bool = True, **unknown: Any) -> Any:
         """Waits for the result. Raises JobFailed, JobCanceled, or WaitOver at the timeout.
 
         Without `propagate`, it returns JobFailed or JobCanceled instead. A run_all group then
         returns a list with the result or the JobFailed of each member.
         """
+        reject_options("get", unknown)
         try:
             return self._typed(wait_for_result(self._client, self.id, timeout, self._parse))
         except JobError as e:
@@ -172,11 +175,14 @@ class Job(Generic[T]):
     def cancel(self, reason: str = "") -> None:
         self._client.cancel(self.id, reason)
 
-    def revoke(self, *, terminate: bool = False) -> None:
-        """Cancels the job. As in Celery, a task that is running continues without `terminate`."""
-        status = self.status()
-        if not status.ended and (terminate or not any(s.state == "STARTED" for s in status.steps)):
-            self.cancel("revoked")
+    def revoke(self, *, terminate: bool = False, **unknown: NoReturn) -> None:
+        """Keeps the job's further tasks and retries from starting, and cancels it.
+
+        As in Celery, running tasks finish unless `terminate` is set. If they are the job's last
+        ones, it can still succeed.
+        """
+        reject_options("revoke", unknown)
+        revoke(self._client, self.id, terminate)
 
     @property
     def info(self) -> Any:

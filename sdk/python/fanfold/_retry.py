@@ -13,6 +13,7 @@ from ._values import Span, count, millis
 
 ErrorType = str | type[BaseException]
 MAX_ATTEMPTS = 10_000
+DEFAULT_CAP_MS = 24 * 3600 * 1000
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from typing import Any
 
 from ._dispatcher import Dispatcher
 from ._outcome import for_release_0_3
+from ._revoke import REVOKED
 from ._values import base
 
 _log = logging.getLogger("fanfold")
@@ -112,7 +113,9 @@ class Session:
         if len(work.outbox.unsent) > unsent:
             self.lock.notify_all()
         for r in m.get("revokes", ()):
-            work.revoke(r["fence"], _CAUSES.get(r.get("cause", ""), "lost"))
+            cause = _CAUSES.get(r.get("cause", ""), "lost")
+            let_finish = cause == "canceled" and r.get("reason") == REVOKED
+            work.revoke(r["fence"], cause, let_finish)
         if m.get("heartbeat") and self._beat_sent is not None:
             work.lease_until = max(work.lease_until, self._beat_sent + self._ttl)
             self._beat_sent = None

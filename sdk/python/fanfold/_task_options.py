@@ -8,7 +8,7 @@ from typing import Any, TypedDict
 from ._celery_names import equivalent
 from ._errors import Invalid
 from ._rate_limit import rate_of
-from ._retry import MAX_ATTEMPTS, ErrorType, Retry
+from ._retry import DEFAULT_CAP_MS, MAX_ATTEMPTS, ErrorType, Retry
 from ._task import Task, step_options
 from ._values import Span, count, millis, name
 from ._warnings import warn_once
@@ -99,17 +99,24 @@ def _celery_policy(options: TaskOptions) -> Retry:
         else count(retries, 0, MAX_ATTEMPTS - 1, "max_retries") + 1,
         first=float(backoff) if backoff else delay,
         factor=2 if backoff else 1,
-        cap=options.get("retry_backoff_max", 600) if backoff else None,
+        cap=options.get("retry_backoff_max", 600) if backoff else _cap_for(delay),
         jitter=1 if backoff and options.get("retry_jitter", True) else 0,
         retry_on=options.get("autoretry_for", ()),
         permanent_on=options.get("dont_autoretry_for", ()),
     )
 
 
+def _cap_for(delay: Span | None) -> Span | None:
+    """The cluster's default cap must not shorten a fixed delay."""
+    exceeds = delay is not None and millis(delay, "default_retry_delay") > DEFAULT_CAP_MS
+    return delay if exceeds else None
+
+
 def submit_options(given: dict[str, Any]) -> dict[str, Any]:
     """The options of apply_async as those of Client.submit, which it accepts too, and `expires`."""
     options = given | {"countdown": not_negative(given.get("countdown"))}
-    options.pop("ignore_result", None)  # the result is stored all the same
+    if options.pop("ignore_result", None) is not None:
+        warn_once("ignore_result has no effect on a single call: pass it to @app.task")
     for celery, ours in (("countdown", "delay"), ("eta", "at"), ("task_id", "id")):
         if (value := options.pop(celery, None)) is not None:
             options[ours] = value

@@ -84,7 +84,7 @@ class Worker:
             raise Invalid("max_tasks_per_child and max_memory_per_child need the process pool")
         self._application, client = client, client._for_workers()
         self._client, self._pool, self._exit_when_stuck = client, pool, exit_when_stuck
-        self._runner = Runner(client, self._tasks, hooks or Hooks())
+        self._runner = Runner(self._application, self._tasks, hooks or Hooks())
         self._max_tasks = count(max_tasks_per_child, 0, 1 << 62, "max_tasks_per_child")
         self._max_memory = count(max_memory_per_child, 0, 1 << 62, "max_memory_per_child")
         self._drain = millis(drain, "drain") / 1000

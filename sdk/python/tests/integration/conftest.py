@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from fanfold import App
+from fanfold._app import apps
+
 pytest_plugins = ["fanfold.pytest_plugin"]
 
 HERE = Path(__file__).parent
@@ -18,6 +21,19 @@ def fanfold_app():
     import sample
 
     return sample.app
+
+
+@pytest.fixture
+def new_app(fanfold_client):
+    before = list(apps)
+
+    def make():
+        app = App()
+        app._client = fanfold_client
+        return app
+
+    yield make
+    apps[:] = before
 
 
 @pytest.fixture

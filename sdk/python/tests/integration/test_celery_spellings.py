@@ -1,24 +1,12 @@
+import contextlib
 import threading
-from datetime import date
+from datetime import date, datetime, timedelta, timezone
 
 import pytest
+from celery.exceptions import Ignore
 
-from fanfold import App, AsyncResult, Invalid, JobFailed, chain, current
-from fanfold._app import apps
+from fanfold import AsyncResult, Invalid, JobFailed, chain, current
 from fanfold.testing import running_worker
-
-
-@pytest.fixture
-def new_app(fanfold_client):
-    before = list(apps)
-
-    def make():
-        app = App()
-        app._client = fanfold_client
-        return app
-
-    yield make
-    apps[:] = before
 
 
 def test_an_ignored_result_is_dropped_but_still_passed_on(new_app):
@@ -82,6 +70,62 @@ def test_send_task_needs_no_signature(new_app):
             sender.send_task("many").get()
 
 
+def test_send_task_before_the_first_worker_follows_the_declaration(new_app):
+    app, sender, runs = new_app(), new_app(), []
+
+    def fail():
+        runs.append(current().task)
+        raise OSError
+
+    retried = {"autoretry_for": (OSError,), "default_retry_delay": 0}
+    app.task(name="few", max_retries=1, **retried)(fail)
+    app.task(name="many", max_retries=26, **retried)(fail)
+    app.task(name="once", at_most_once=True, **retried)(fail)
+    app.task(name="slow", soft_time_limit=0.05)(lambda: current().sleep(600))
+    jobs = [sender.send_task(name) for name in ("few", "many", "once", "slow")]
+    with running_worker(app.worker()):
+        assert all(isinstance(job.get(60, propagate=False), JobFailed) for job in jobs)
+    assert [runs.count(name) for name in ("few", "many", "once")] == [2, 27, 1]
+
+
+def test_a_retry_delay_can_exceed_a_day(new_app, eventually):
+    app = new_app()
+    task = app.task(name="t", bind=True, default_retry_delay=3 * 86400)(lambda self: self.retry())
+    with running_worker(app.worker()):
+        job = task.delay()
+        due = eventually(lambda: job.status().activity.until)
+    assert due > datetime.now(timezone.utc) + timedelta(days=2)
+
+
+def test_the_options_of_a_call_replace_those_of_set(new_app):
+    app = new_app()
+    call = app.task(name="t")(lambda: 1).s().set(queue="unserved", countdown=3600)
+    with running_worker(app.worker()):
+        assert call.apply_async(queue="default", countdown=0).get(60) == 1
+    assert call.delay().status().queue == "unserved"
+
+
+def test_what_has_no_effect_warns(new_app, caplog):
+    app = new_app()
+
+    @app.task(bind=True)
+    def catches(self):
+        with contextlib.suppress(Exception):
+            self.retry(countdown=0)
+
+    @app.task(bind=True)
+    def unported(self):
+        if self.request.called_directly:
+            raise Ignore
+
+    with running_worker(app.worker()):
+        job = catches.apply_async(ignore_result=True, link_error=unported.si().set(countdown=1))
+        job.get(60)
+    for text in ("is not retried", "called_directly", "Ignore", "ignore_result", "countdown"):
+        assert sum(text in message for message in caplog.messages) == 1, text
+    assert "is not retried" in str(app.client.call("ListLogs", {"id": job.id}))
+
+
 def test_async_result_follows_update_state_and_revoke(new_app, eventually):
     app, finish = new_app(), threading.Event()
 
@@ -127,6 +171,15 @@ def test_other_spellings_name_their_equivalents(new_app):
         (lambda: task.starmap([]), "group"),
         (lambda: task.apply_async(routing_key="a"), "use queue"),
         (lambda: task.retry(args=[1]), "keeps its arguments"),
+        (lambda: task.request.called_directly, "not self.request.id"),
+        (lambda: task.MaxRetriesExceededError, "Permanent"),
+        (lambda: task.s().set(immutable=True), "task.si"),
+        (lambda: chain(task.s()).set(queue="a"), "apply_async"),
+        (lambda: task.job("x").get(interval=1), "does not poll"),
+        (lambda: task.job("x").revoke(signal="KILL"), "kills its process"),
+        (lambda: app.control.revoke("x", signal="KILL"), "kills its process"),
+        (lambda: task.job("x").task_id, "job.id"),
+        (lambda: app.AsyncResult("x").traceback, "stack"),
     ):
         with pytest.raises((Invalid, AttributeError, TypeError), match=equivalent):
             use()

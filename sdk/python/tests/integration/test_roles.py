@@ -2,11 +2,12 @@
 
 import base64
 import hashlib
+import threading
 
 import pytest
 import sample
 
-from fanfold import JobFailed, group
+from fanfold import JobFailed, Worker, current, group, task
 from fanfold.testing import Node, running_worker
 
 
@@ -32,6 +33,28 @@ def test_tasks_use_the_token_of_the_application(node, monkeypatch, tmp_path, eve
         assert job.get(60, propagate=False)[1] == 11
         eventually(lambda: (tmp_path / "error").exists() and (tmp_path / "error").read_text())
     assert (tmp_path / "error").read_text() == f"{job.id} sample.fail ValueError True\n"
+
+
+def test_revoke_cancels_if_it_may_not_pause(node, caplog):
+    started, revoked, finished = (threading.Event() for _ in range(3))
+
+    @task
+    def slow(_):
+        started.set()
+        revoked.wait(60)
+        current().publish("view", 1)
+        current().check()
+        finished.set()
+
+    client = node.client(namespace="shop", token="ff_submit", worker_token="ff_work")
+    with client, running_worker(Worker(client, [slow])):
+        job = client.submit(slow)
+        assert started.wait(60)
+        job.revoke()
+        revoked.set()
+        assert finished.wait(60)
+        assert job.state == "CANCELED"
+    assert "drops the result" in caplog.text
 
 
 def test_a_callback_without_that_token_says_what_it_needs(node, monkeypatch, eventually):

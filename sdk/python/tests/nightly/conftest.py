@@ -4,9 +4,11 @@ import contextlib
 import os
 import socket
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
+import redis
 
 
 @pytest.fixture
@@ -33,3 +35,21 @@ def start(tmp_path):
             process.wait(30)
         except subprocess.TimeoutExpired:
             process.kill()
+
+
+@pytest.fixture
+def start_redis(start, ports):
+    """Starts a Redis server. The process's `url` is its address."""
+
+    def run(*flags):
+        address = "--bind", "127.0.0.1", "--port", ports[0]
+        server = start("redis-server", *address, "--save", "", "--loglevel", "warning", *flags)
+        server.url = f"redis://127.0.0.1:{ports[0]}/0"
+        for _ in range(600):
+            with contextlib.suppress(redis.ConnectionError):
+                redis.Redis.from_url(server.url).ping()
+                return server
+            time.sleep(0.1)
+        pytest.fail("Redis does not start")
+
+    return run

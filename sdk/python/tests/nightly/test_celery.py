@@ -23,20 +23,11 @@ def rate(times):
     return (len(times) - 1) / (max(times) - min(times))
 
 
-def test_three_times_the_rate_of_celery(start, ports, monkeypatch):
-    durable = "--appendonly", "yes", "--appendfsync", "always", "--save", ""
-    server = start(
-        "redis-server", "--bind", "127.0.0.1", "--port", ports[0], *durable, "--loglevel", "warning"
-    )
-    store = redis.Redis("127.0.0.1", ports[0])
-    for _ in range(600):
-        try:
-            store.ping()
-            break
-        except redis.ConnectionError:
-            time.sleep(0.1)
+def test_three_times_the_rate_of_celery(start, start_redis, monkeypatch):
+    server = start_redis("--appendonly", "yes", "--appendfsync", "always")
+    store = redis.Redis.from_url(server.url)
     with monkeypatch.context() as patch:
-        patch.setenv("REDIS", f"redis://127.0.0.1:{ports[0]}/0")
+        patch.setenv("REDIS", server.url)
         app = (tasks := load())["app"]
         ids = [app.send_task(tasks["noop"].name, [PAYLOAD]).id for _ in range(TASKS)]
         quiet = "--without-gossip", "--without-mingle", "--without-heartbeat", "-l", "ERROR"
