@@ -48,8 +48,156 @@ const gaps = async (s, o, w) => {
 const total = async (j) => (j.data < 0 ? boom() : Object.values((await j.getChildrenValues()) ?? {}).reduce((a, b) => a + b, j.data));
 const soon = (timeZone) =>
   new Date(Date.now() + 3000).toLocaleTimeString("en-GB", { timeZone }).split(":").map(Number).reverse().join(" ") + " * * *";
+const outcome = (call) => call.then(() => "resolved", () => "rejected");
+/** Returns a job whose first attempt has failed, and the data of all attempts. */
+const backingOff = async (s, options) => {
+  const runs = await seen(s, one, () => runs.length > 1 || boom());
+  const job = await s.add(1, { attempts: 2, backoff: 3600e3, ...options });
+  await until(async () => (await job.getState()) === "delayed");
+  return { job, runs };
+};
+/** Calls `use` with a job while its handler runs. */
+const whileRunning = async (s, use, options) => {
+  let used = false;
+  const runs = await seen(s, one, () => until(() => used));
+  const job = await s.add(1, options);
+  await until(() => runs.length);
+  const result = await outcome(use(job));
+  used = true;
+  const ended = await end(s, job);
+  await sleep(500);
+  return [result, ended, runs];
+};
+
+/** The cases for Bull alone. */
+export const bullCases = {
+  "limiter": async (s) => {
+    const runs = await seen(s, { limiter: { max: 2, duration: 60000 } });
+    await each(s, range(4));
+    await until(() => runs.length > 1);
+    await sleep(1000);
+    return runs;
+  },
+  "timeout": async (s) => {
+    const runs = await seen(s, one, () => new Promise(() => {}));
+    return [await s.wait(await s.add(1, { timeout: 300 }), 60000).catch(() => "failed"), runs];
+  },
+  "timeout: the handler returns later": async (s) => {
+    await s.work(() => sleep(1500));
+    return end(s, await s.add(1, { timeout: 300 }));
+  },
+};
 
 export const cases = {
+  "promote during a backoff": async (s) => {
+    const { job, runs } = await backingOff(s);
+    await job.promote();
+    return [await end(s, job), runs];
+  },
+  "promote a running job": (s) => whileRunning(s, (job) => job.promote()),
+  "move to delayed, then promote": async (s) => {
+    const runs = await seen(s, one, async (j) => {
+      if (runs.length === 1) throw await s.later(j, 3600e3);
+    });
+    const job = await s.add(1);
+    await until(async () => (await job.getState()) === "delayed");
+    await job.promote();
+    return [await end(s, job), runs];
+  },
+  "debounce, then promote": async (s) => {
+    await s.work((j) => j.data);
+    const job = await s.add(1, { delay: 1e6, deduplication: { id: "a", ttl: 1e6, extend: true, replace: true } });
+    await job.promote();
+    return s.wait(job);
+  },
+  "change delay during a backoff": async (s) => outcome((await backingOff(s)).job.changeDelay(50)),
+  "remove during a backoff": async (s) => {
+    const { job, runs } = await backingOff(s, { backoff: 3000 });
+    await job.remove();
+    await sleep(4000);
+    return runs;
+  },
+  "remove a running job": (s) => whileRunning(s, (job) => job.remove()),
+  "remove a failed job": async (s) => {
+    await s.work(boom);
+    const job = await s.add(1);
+    await end(s, job);
+    await job.remove();
+    return (await s.q.getFailed()).length;
+  },
+  "retry during a backoff": async (s) => outcome((await backingOff(s)).job.retry()),
+  "retry after all attempts": async (s) => {
+    const runs = await seen(s, one, boom);
+    const job = await s.add(1, { attempts: 3 });
+    await end(s, job);
+    await job.retry();
+    await until(async () => runs.length > 3 && (await job.getState()) === "failed");
+    return runs.length;
+  },
+  "jobId: duplicate during a backoff": async (s) => {
+    const { runs } = await backingOff(s, { jobId: "a" });
+    await s.add(2, { jobId: "a" });
+    await sleep(1000);
+    return runs;
+  },
+  "jobId: duplicate of a running job": (s) => whileRunning(s, () => s.add(2, { jobId: "a" }), { jobId: "a" }),
+  "jobId: look up a finished job": async (s) => {
+    await run(s, () => 1, { jobId: "a" });
+    return Boolean(await s.q.getJob("a").catch(() => {}));
+  },
+  "pause while a job runs": (s) => whileRunning(s, () => s.q.pause().then(() => s.add(2))),
+  "pause during a backoff": async (s) => {
+    const { job, runs } = await backingOff(s, { backoff: 3000 });
+    await s.q.pause();
+    await sleep(4000);
+    const paused = runs.length;
+    await s.q.resume();
+    return [paused, await end(s, job)];
+  },
+  "drain while a job runs": (s) => whileRunning(s, () => s.add(2).then(() => s.q.drain()).then(() => sleep(1000))),
+  "drain during a backoff": async (s) => {
+    const { job } = await backingOff(s);
+    await s.q.drain();
+    await sleep(1000);
+    return (await job.getState()) === "delayed";
+  },
+  "job counts during a backoff": async (s) => {
+    await backingOff(s);
+    return [await s.q.getWaitingCount(), (await s.q.getFailed()).length];
+  },
+  "job counts of a paused queue": async (s) => {
+    await s.add(1);
+    await s.q.pause();
+    return s.q.getWaitingCount();
+  },
+  "limiter is dropped at a deploy": async (s) => {
+    await (await s.work(() => 1, { limiter: { max: 1, duration: 60000 } })).close();
+    const runs = await seen(s);
+    await each(s, range(3));
+    await sleep(2000);
+    return runs;
+  },
+  "attempts continue after a deploy": async (s) => {
+    const old = await s.work(boom);
+    const job = await s.add(1, { attempts: 2, backoff: 3600e3 });
+    await until(async () => (await job.getState()) === "delayed");
+    await old.close();
+    await s.work((j) => j.attemptsMade);
+    await job.promote();
+    return s.wait(job);
+  },
+  "schedule: set again at each deploy": async (s) => {
+    const runs = await seen(s);
+    for (let i = 0; i < 12; i++) {
+      await s.q.upsertJobScheduler("a", { every: 2000 }, { data: 1 });
+      await sleep(500);
+    }
+    return runs.length >= 2;
+  },
+  "a listener throws": async (s) => {
+    (await s.work(boom)).on("failed", boom);
+    return [await end(s, await s.add(1)), await end(s, await s.add(2))];
+  },
   "data and result": async (s) => (await s.work((j) => j.data), all(s, await each(s, [{ a: [1, "ü😀"], d: new Date(0) }, 0, "x", false]))),
   "2 MB of data": async (s) => (await s.work((j) => j.data.length), s.wait(await s.add("x".repeat(2e6)))),
   "no data, destructured": async (s) => (await s.work(({ data: { dry = false } = {} }) => dry), end(s, await s.add(undefined))),
@@ -88,7 +236,8 @@ export const cases = {
   "order of delays": async (s) => {
     const l = await seen(s);
     await s.add(0, { delay: 1e9 });
-    await all(s, await each(s, [1500, 500, 1000], (delay) => ({ delay })));
+    const origin = Date.now() + 2000; // the same for all, however long each call takes
+    await all(s, await each(s, [3000, 1000, 2000], (offset) => ({ delay: origin + offset - Date.now() })));
     return l;
   },
   "delay until a time just past": (s) => run(s, () => 1, { delay: -20 }),
@@ -180,7 +329,7 @@ export const cases = {
   },
   "fixed backoff is never early": async (s) => (await gaps(s, { attempts: 7, backoff: { type: "fixed", delay: 1500 } })).every((g) => g >= 1495),
   "exponential backoff": async (s) =>
-    (await gaps(s, { attempts: 4, backoff: { type: "exponential", delay: 600 } })).map((g) => Math.round(Math.log2(g / 600)) || 0),
+    (await gaps(s, { attempts: 4, backoff: { type: "exponential", delay: 1200 } })).map((g) => Math.floor(g / 1190)),
   "custom backoff": async (s) =>
     (await gaps(s, { attempts: 3, backoff: { type: "custom" } }, { settings: { backoffStrategy: (n) => n * 700 } })).map((g) => Math.floor(g / 695)),
   unrecoverable: async (s) => {

@@ -9,7 +9,7 @@ export const no = (what) => {
 const strict = (name, o) => new Proxy(o, { get: (t, k) => (k in t || k === "then" || typeof k === "symbol" ? t[k] : no(`${name}.${k}`)) });
 const rest = (o) => Object.keys(o).forEach((k) => no(`option ${k}`));
 
-export async function bull(name) {
+export async function bullmq(name) {
   const connection = { host: "127.0.0.1", port: Number(process.env.REDIS_PORT) };
   const q = new B.Queue(name, { connection }),
     events = new B.QueueEvents(name, { connection }),
@@ -44,14 +44,19 @@ export async function fanfold(namespace) {
     queue = ff.queue("default"),
     schedules = [];
   const keep = (n) => queue.retain({ success: n === true ? { age: 0 } : { age: n.age && n.age * 1000, count: n.count } });
-  const options = ({ delay, attempts = 1, backoff, priority, jobId, deduplication: d, ...more } = {}) => (
+  const options = ({ delay, attempts = 1, backoff, priority, timeout, jobId, deduplication: d, ...more } = {}) => (
     rest(more),
     {
       delay,
       attempts,
       priority,
+      timeout,
       unique: jobId,
-      backoff: { first: backoff?.delay ?? 0, factor: backoff?.type === "exponential" ? 2 : 1, jitter: 0 },
+      backoff: {
+        first: typeof backoff === "number" ? backoff : (backoff?.delay ?? 0),
+        factor: backoff?.type === "exponential" ? 2 : 1,
+        jitter: 0,
+      },
       ...(d &&
         (d.keepLastIfActive
           ? { keepLatest: d.id }

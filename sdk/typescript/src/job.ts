@@ -38,6 +38,7 @@ interface StatusJson {
   job: {
     state: JobStatus["state"];
     createdMs: string;
+    startsMs?: string;
     finishedMs?: string;
     steps?: {
       name: string;
@@ -46,6 +47,7 @@ interface StatusJson {
       attempts?: number;
       total?: string;
       succeeded?: string;
+      retrying?: string;
       progress?: { done?: string; total?: string; note?: string };
       error?: { type?: string; message?: string };
     }[];
@@ -123,7 +125,11 @@ export class Job<Out = unknown> {
 
   /** Cancels the job, unless it has finished, and signals its running handlers. */
   async cancel(reason = ""): Promise<void> {
-    await this.#api.change("CancelJob", { id: this.id, namespace: this.#api.namespace, reason: checkText(reason, "reason") });
+    const request = { id: this.id, namespace: this.#api.namespace, reason: checkText(reason, "reason") };
+    const { state } = await this.#api.call<{ state?: string }>("CancelJob", request);
+    if (state === "SUCCESS" || state === "FAILURE") {
+      this.#api.notes.log('cancel has no effect on a job that has finished; ff.call("PurgeJob", { id }) deletes one');
+    }
   }
 
   /** Runs a failed or canceled job again, from where it stopped. */
@@ -131,9 +137,32 @@ export class Job<Out = unknown> {
     await this.#api.change("RetryJob", { id: this.id, namespace: this.#api.namespace });
   }
 
-  /** Starts a delayed job now, or after another delay. */
+  /**
+   * Starts a delayed job now, or after another delay. Without a delay, it also ends the backoff of
+   * tasks that wait for a retry, which needs the role `operate`. It warns if it has no effect.
+   */
   async promote(delay: Duration = 0): Promise<void> {
-    await this.#api.change("StartJob", { id: this.id, namespace: this.#api.namespace, startInMs: waitMillis(delay, "delay") });
+    const startInMs = waitMillis(delay, "delay");
+    const request = { id: this.id, namespace: this.#api.namespace };
+    // StartJob succeeds on a job that has started, so only the status tells what the job waits for.
+    const { job } = await this.#api.read<StatusJson>("GetJob", request);
+    if (job.startsMs || startInMs > 0) {
+      await this.#api.change("StartJob", { ...request, startInMs });
+    } else if (job.steps?.some((step) => step.state === "RETRY" || step.retrying)) {
+      await this.#endBackoff();
+    } else {
+      this.#api.notes.log("promote has no effect on a job that is neither delayed nor waiting for a retry");
+    }
+  }
+
+  async #endBackoff(): Promise<void> {
+    try {
+      await this.#api.change("RetryNow", { id: this.id, namespace: this.#api.namespace });
+    } catch (error) {
+      // Programs with a submit token rely on promote not to throw.
+      if (asFanfoldError(error).code !== "FORBIDDEN") throw error;
+      this.#api.notes.log("promote has no effect on a job that waits for a retry: the token needs the role operate");
+    }
   }
 
   async input(): Promise<unknown> {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -34,6 +35,47 @@ describe("an application", { concurrency: true }, () => {
     await assert.rejects(queued.result({ timeout: "1m" }), { code: "JOB_CANCELED" });
     await task.schedule("s", 0, { every: "1h" });
     assert.deepEqual((await ff.schedules()).map(({ name, every }) => [name, every]), [["s", 3_600_000]]);
+  });
+
+  test("promotes a task and a map's items during their backoff", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const task = ff.task("t", { backoff: "1h" }, (n, { attempt }) => (attempt > 1 ? n : Promise.reject(new Error())));
+    await work([task]).ready();
+    const single = await task.add(1);
+    const mapped = await ff.workflow("all", (items) => task.map(items)).add([2]);
+    for (const job of [single, mapped]) {
+      await until(async () => (await ask("GetJob", { id: job.id })).job.steps[0].retrying);
+      await job.promote();
+    }
+    assert.deepEqual([await single.result({ timeout: "1m" }), await mapped.result({ timeout: "1m" })], [1, [2]]);
+  });
+
+  test("outlives a rejected worker and a listener's error, and hears of calls without an effect", async (t) => {
+    const secured = await startNode();
+    for (const role of ["admin", "work", "submit"]) {
+      const sha256 = createHash("sha256").update(`ff_${role}`).digest("base64");
+      const { ff } = secured.client(t, role === "admin" ? {} : { token: "ff_admin" });
+      await ff.call("CreateToken", { name: role, role, sha256 });
+    }
+    const script = `import { once } from "node:events";
+      import { Fanfold } from "fanfold";
+      const open = (workerToken) => new Fanfold({ address: "${secured.address}", token: "ff_submit", workerToken });
+      const ff = open("ff_work");
+      const task = ff.task("t", { backoff: "1h" }, (ok) => ok || Promise.reject(new Error()));
+      await open("ff_wrong").worker([task]).ready().catch(() => {});
+      const worker = ff.worker([task]);
+      const reported = Promise.all([once(worker, "failed"), once(worker, "completed")]);
+      worker.on("completed", () => { throw new Error("a bug"); });
+      const [waiting, finished] = await task.addBulk([false, true]);
+      await reported;
+      await Promise.all([waiting.promote(), finished.promote(), finished.cancel()]);
+      await ff.close();
+      console.log("alive");`;
+    const ended = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", script]).catch((e) => e);
+    assert.deepEqual([ended.code, ended.stdout], [1, "alive\n"], ended.stderr);
+    for (const text of [/has stopped/, /a bug/, /role operate/, /neither delayed/, /cancel has no effect/]) {
+      assert.match(ended.stderr, text);
+    }
   });
 
   test("finds and cancels a job by its key, also while a canceled one still runs", async (t) => {

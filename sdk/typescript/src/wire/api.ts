@@ -2,6 +2,7 @@ import { now } from "../duration";
 import { FanfoldError } from "../errors";
 import { asFanfoldError } from "./connect";
 import { Nodes } from "./nodes";
+import { Notes } from "./notes";
 import { Submitter } from "./submitter";
 import type { Target } from "./target";
 import { Waiter } from "./waiter";
@@ -9,6 +10,7 @@ import { Waiter } from "./waiter";
 /** A client's connection to a cluster, which its tasks and jobs share. */
 export class Api {
   readonly nodes: Nodes;
+  readonly notes = new Notes();
   readonly submitter: Submitter;
   readonly waiter: Waiter;
   readonly namespace: string;
@@ -19,7 +21,7 @@ export class Api {
     this.timeout = timeout ?? 30_000;
     this.nodes = new Nodes(target, target.token);
     this.nodes.failsFast = timeout === undefined;
-    this.submitter = new Submitter(this.nodes, this.timeout);
+    this.submitter = new Submitter(this.nodes, this.timeout, this.notes);
     this.waiter = new Waiter(this.nodes);
     this.namespace = target.namespace;
   }

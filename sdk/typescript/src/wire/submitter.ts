@@ -6,9 +6,9 @@ import { FanfoldError } from "../errors";
 import { asFanfoldError, errorOf, isTransient } from "./connect";
 import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
 import { maxRequest, type Nodes, tryTimeout } from "./nodes";
+import type { Notes } from "./notes";
 
 export const maxBatch = 1000;
-const maxNotes = 1000;
 
 export type Outcome = { id: string; existing: boolean } | FanfoldError;
 
@@ -26,9 +26,8 @@ export class Submitter {
   #sending: Promise<void> | undefined;
   /** How many jobs at the head of the queue are sent one by one. */
   #singles = 0;
-  readonly #noted = new Set<string>();
 
-  constructor(readonly nodes: Nodes, readonly timeout: number) {}
+  constructor(readonly nodes: Nodes, readonly timeout: number, readonly notes: Notes) {}
 
   /** The job must have an ID, which makes repeats safe. */
   submit(job: Job): Promise<Outcome> {
@@ -60,13 +59,6 @@ export class Submitter {
     this.#sending = undefined;
   }
 
-  /** A note says why no worker can run a job yet. */
-  #log(note: string): void {
-    if (this.#noted.has(note) || this.#noted.size === maxNotes) return;
-    this.#noted.add(note);
-    console.warn(`fanfold: ${note}`);
-  }
-
   #take(): Pending[] {
     const limit = Math.min(this.#queue.length, this.#singles > 0 ? 1 : maxBatch);
     this.#singles = Math.max(0, this.#singles - 1);
@@ -82,7 +74,7 @@ export class Submitter {
       const timeout = Math.min(tryTimeout(tries), Math.max(batch.at(-1)!.deadline - now(), tries === 0 ? this.timeout : 1));
       const response = await this.nodes.post(node, "SubmitJobs", Buffer.concat(batch.map((pending) => pending.data)), timeout);
       const { results } = SubmitJobsResponse.decode(response);
-      for (const { notes } of results) for (const note of notes) this.#log(note);
+      for (const { notes } of results) for (const note of notes) this.notes.log(note); // why no worker can run it yet
       outcomes = results.map((result) => (result.error ? errorOf(result.error) : result));
       if (outcomes.length !== batch.length) throw new FanfoldError("HTTP", `${node} does not respond like a Fanfold node`);
     } catch (thrown) {

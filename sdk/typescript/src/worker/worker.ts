@@ -8,6 +8,7 @@ import { type Handler, Task } from "../task";
 import type { Failure } from "../wire/messages";
 import type { Target } from "../wire/target";
 import type { Context } from "./context";
+import { failureOf } from "./failure";
 import { answerTimeout, type FromSession, maxSlots, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
 import { Runner } from "./runner";
 import { source } from "./thread-source";
@@ -206,8 +207,14 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const report = this.#unacknowledged.get(ticket);
     this.#unacknowledged.delete(ticket);
     if (!report || !accepted) return;
-    if (report.failed) this.emit("failed", report.context, report.value, dead);
-    else this.emit("completed", report.context, report.value);
+    try {
+      if (report.failed) this.emit("failed", report.context, report.value, dead);
+      else this.emit("completed", report.context, report.value);
+    } catch (thrown) {
+      // Nothing of the application is on the stack, so the error would end the process.
+      const { message, stack } = failureOf(thrown).error ?? {};
+      this.#warn(`a listener has thrown for job ${report.context.job}: ${JSON.stringify(stack || message)}`);
+    }
   }
 
   #warn(message: string): void {
