@@ -36,9 +36,10 @@ type plainResponse struct {
 	ID, Session string
 	Cancel      []string
 	Tasks       []struct {
-		Lease   string
-		Input   json.RawMessage
-		Attempt int
+		Lease      string
+		Input      json.RawMessage
+		Attempt    int
+		AtMostOnce bool
 	}
 	Rejected []struct{ Code string }
 }

@@ -56,6 +56,16 @@ func TestPlain_AWorkerCannotRepeatATaskForever(t *testing.T) {
 	w.wantOutcome(id, http.StatusUnprocessableEntity, "fanfold.NotReported")
 }
 
+func TestPlain_AnAtMostOnceTaskIsMarked(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	w.plainOK("/v1/jobs", `{"task":"a","atMostOnce":true}`)
+	w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`)
+	if tasks := w.poll("0").Tasks; len(tasks) != 2 || !tasks[0].AtMostOnce || tasks[1].AtMostOnce {
+		t.Errorf("the poll has returned %+v", tasks)
+	}
+}
+
 func TestPlain_ATimeoutIsCanceledAndItsReleaseCounts(t *testing.T) {
 	w := newServerWorld(t)
 	w.upgrade()

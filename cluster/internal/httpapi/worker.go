@@ -58,6 +58,8 @@ type task struct {
 	Headers   map[string]string `json:"headers,omitempty"`
 	Exclusive bool              `json:"exclusive,omitempty"`
 	Outcome   *jobFailure       `json:"outcome,omitempty"`
+
+	AtMostOnce bool `json:"atMostOnce,omitempty"`
 }
 
 func checkLeases(n int) error {
@@ -146,6 +148,7 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 		out.Tasks = append(out.Tasks, task{
 			Lease: leaseOf(a), Task: a.Kind, Input: a.Input, Job: a.Job, Queue: a.Queue, Attempt: a.Attempt, Key: idempotencyKey(a),
 			TimeoutMS: a.TimeoutMs, Headers: a.Headers, Exclusive: welcome.MarksOverlap && !a.MayOverlap, Outcome: failureOf(a.Outcome),
+			AtMostOnce: a.AtMostOnce,
 		})
 	}
 	return out, nil
