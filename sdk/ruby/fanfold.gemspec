@@ -8,7 +8,7 @@ Gem::Specification.new do |spec|
   spec.homepage = "https://github.com/fanfold/fanfold"
   spec.license = "Apache-2.0"
   spec.required_ruby_version = ">= 3.1"
-  spec.files = Dir["lib/**/*.rb", "sig/*.rbs", base: __dir__]
+  spec.files = Dir["lib/**/*.rb", "sig/*.rbs", "LICENSE", base: __dir__]
   spec.bindir = "exe"
   spec.executables = ["fanfold-worker"]
   spec.metadata["rubygems_mfa_required"] = "true"

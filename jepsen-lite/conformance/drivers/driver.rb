@@ -48,9 +48,13 @@ end
 if ARGV.last == "worker"
   lease, drain = %w[LEASE DRAIN].map { |name| ENV.fetch("CONFORMANCE_#{name}_MS").to_f / 1000 }
   handlers = Conformance::HANDLERS.merge("#{Conformance::PREFIX}.act" => method(:act))
-  worker = CLIENT.worker(handlers, concurrency: 4, lease:, drain:)
+  worker = CLIENT.worker(handlers, concurrency: Integer(ENV.fetch("CONFORMANCE_SLOTS")), lease:, drain:)
   trap("TERM") { worker.stop }
   worker.run
+  if ENV.key?("CONFORMANCE_LINGER")
+    Conformance.record("worker", "stopped")
+    sleep
+  end
 else
   $stdout.sync = true
   $stdin.set_encoding("UTF-8").each_line { |line| puts JSON.generate(answer(JSON.parse(line))) }

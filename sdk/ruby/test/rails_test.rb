@@ -1,29 +1,8 @@
 # frozen_string_literal: true
 
-# .ci/ruby runs this in a copy of the Sidekiq guide's application, with the installed gem and a node.
-require "minitest/autorun"
-require "timeout"
-require_relative "jobs"
+require_relative "helper"
 
-class RailsTest < Minitest::Test
-  def setup
-    File.write("notes", "")
-    FileUtils.mkdir_p("sent")
-  end
-
-  def client = Fanfold.client
-
-  def notes = File.readlines("notes", chomp: true)
-
-  # Runs a worker until the block holds.
-  def work(*flags)
-    pid = spawn("fanfold-worker", *flags)
-    Timeout.timeout(90) { sleep 0.05 until yield }
-  ensure
-    Process.kill("TERM", pid)
-    assert_predicate Process.wait2(pid).last, :success?
-  end
-
+class RailsTest < FanfoldTest
   def test_the_example_of_the_guide
     2.times { load "enqueue.rb" }
     2.times { client.call("TriggerSchedule", name: "probe") }

@@ -5,9 +5,10 @@ module Fanfold
   class Attempt
     attr_reader :session
 
-    def initialize(task, session)
+    def initialize(task, session, draining = nil)
       @task = task
       @session = session
+      @draining = draining
       @received = Fanfold.now
       @deadline = @received + (task["timeoutMs"]&.fdiv(1000) || Float::INFINITY)
     end
@@ -20,6 +21,11 @@ module Fanfold
     def headers = @task["headers"] || {}
     def lease = @task["lease"]
     def exclusive? = @task["exclusive"] == true
+    def at_most_once? = @task["atMostOnce"] == true
+
+    # Whether the handler should save its progress for another worker, which is so from the start of
+    # a shutdown. It is false for a canceled or lost job, which that would revive or duplicate.
+    def draining? = stopped ? stopped == :shutdown : @draining&.call == true
 
     # How long it has been waiting for a thread.
     def waiting_for = @received&.then { |time| Fanfold.now - time } || 0
@@ -44,7 +50,7 @@ module Fanfold
       @received = nil
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
-      %({"lease":"#{lease}","result":#{Messages.document(result)}})
+      %({"lease":"#{lease}","result":#{encode(result)}})
     rescue Exception => e # rubocop:disable Lint/RescueException -- LoadError and SystemExit are failures too
       JSON.generate({ lease:, **outcome_of(e) })
     ensure
@@ -52,6 +58,13 @@ module Fanfold
     end
 
     private
+
+    # The work is done, and another attempt would only repeat it.
+    def encode(result)
+      Messages.document(result)
+    rescue StandardError, SystemStackError => e
+      raise Permanent, "the result cannot be serialized: #{Fanfold.text(e.message)}"
+    end
 
     def outcome_of(error)
       if error.is_a?(Stopped) && stopped

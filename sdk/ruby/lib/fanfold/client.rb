@@ -18,7 +18,6 @@ module Fanfold
       @for_workers = [address, certificates, worker_token || token]
       @namespace = namespace
       @timeout = timeout
-      @noted = {}
     end
 
     # The default would show the tokens.
@@ -54,8 +53,10 @@ module Fanfold
     def cancel(id) = call("CancelJob", id:)
 
     # Creates or updates a schedule, with either cron or every. It needs the role operate.
-    def schedule(id, task, input = nil, cron: nil, zone: nil, every: nil, **options)
-      times = { name: id, cron:, zone:, everyMs: Messages.millis(every), input: value(input) }.compact
+    # Overlap is :skip (the default), :allow, :queue_one or :cancel_old.
+    def schedule(id, task, input = nil, cron: nil, zone: nil, every: nil, overlap: nil, **options)
+      overlap &&= overlap.to_s.upcase.tr("-", "_")
+      times = { name: id, cron:, zone:, everyMs: Messages.millis(every), overlap:, input: value(input) }.compact
       call("SetSchedule", schedule: Messages.template(task, **options).update(times))
     end
 
@@ -101,7 +102,8 @@ module Fanfold
         left = jobs.reject { |job| results.key?(job[:id]) }
         answers = post("SubmitJobs", jobs: left).fetch("results")
         left.zip(answers) { |job, result| results[job[:id]] = result unless error_of(result)&.transient? }
-        answers.each { |result| result["notes"]&.each { |note| log_once(note) } }
+        # A note says why no worker can run a job yet.
+        answers.each { |result| result["notes"]&.each { |note| Warnings.once(note) } }
         raise answers.filter_map { |result| error_of(result) }.find(&:transient?) if results.size < jobs.size
       end
       jobs.map { |job| results[job[:id]] }
@@ -110,13 +112,5 @@ module Fanfold
     end
 
     def error_of(result) = result["error"] && Error.new(*result["error"].values_at("code", "message"))
-
-    # A note says why no worker can run a job yet.
-    def log_once(note)
-      return if @noted.key?(note) || @noted.size >= MAX_NOTES
-
-      @noted[note] = true
-      Fanfold.log(note)
-    end
   end
 end

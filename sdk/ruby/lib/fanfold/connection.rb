@@ -6,6 +6,8 @@ module Fanfold
   class Connection
     NETWORK_ERRORS = [IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError,
                       Net::HTTPBadResponse, Net::ProtocolError, JSON::ParserError].freeze
+    # No node answers a worker with these codes. They come from a proxy, which may recover.
+    PROXY_CODES = %w[HTTP NOT_FOUND].freeze
 
     def initialize(address, certificates, token)
       @certificates = certificates
@@ -53,7 +55,7 @@ module Fanfold
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]
     rescue Error => e
-      leave(node) if e.transient?
+      leave(node) if e.transient? || e.code == "HTTP"
       raise
     rescue *NETWORK_ERRORS => e
       leave(node)
@@ -102,15 +104,18 @@ module Fanfold
     def error_of(response)
       text = Fanfold.text(response.body)
       info = response.content_type == "application/json" ? JSON.parse(response.body) : {}
+      info = {} unless info.is_a?(Hash) # a proxy can send any JSON
       if response.code == "422"
         code = info["code"] == "CANCELED" ? "JOB_CANCELED" : "JOB_FAILED"
         return Error.new(code, info["message"], type: info["type"], details: info["details"])
       end
-      info = info.dig("details", 0, "debug") || info # the full API wraps its errors
+      wrapped = Array(info["details"]).grep(Hash).dig(0, "debug") # by the full API
+      info = wrapped if wrapped.is_a?(Hash)
       return Error.new(info["code"], info["message"]) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
 
-      temporary = %w[408 429 500 502 503 504].include?(response.code)
-      Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{response.code}: #{text[0, 500]}")
+      status = response.code.to_i
+      temporary = [408, 429, 500, 502, 503, 504].include?(status)
+      Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{status}: #{text[0, 500]}", status:)
     end
   end
   private_constant :Connection

@@ -7,12 +7,15 @@ module Fanfold
 
     # With JOB_FAILED, type and details are those of the task's error.
     attr_reader :code, :type, :details
+    # With HTTP, the status of a response that did not come from a node.
+    attr_reader :status
 
-    def initialize(code, message, type: nil, details: nil)
+    def initialize(code, message, type: nil, details: nil, status: nil)
       super(message)
       @code = code
       @type = type
       @details = details
+      @status = status
     end
 
     def transient? = TRANSIENT.include?(code)

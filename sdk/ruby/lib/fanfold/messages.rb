@@ -33,11 +33,12 @@ module Fanfold
       end
 
       # The fields that a job and a schedule have in common.
-      def template(task, name: task, queue: nil, priority: nil, attempts: nil, timeout: nil)
+      def template(task, name: task, queue: nil, priority: nil, attempts: nil, timeout: nil, at_most_once: false)
         raise Error.new("INVALID", "priority must be from 0 to 9") unless (0..9).cover?(priority || 0)
         raise Error.new("INVALID", "attempts include the first, so must be positive") unless (attempts || 1).positive?
 
         options = { queue:, timeout_ms: millis(timeout), retry: attempts && { max_attempts: attempts } }.compact
+        options[:at_most_once] = true if at_most_once
         step = { name:, kind: "task", task:, input: { op: "input" }, options: }
         graph = { v: 1, name:, steps: [step], output: { op: "step", step: name } }
         { graph: base64(JSON.generate(graph)), options: { priority: priority && (priority + 1) }.compact }

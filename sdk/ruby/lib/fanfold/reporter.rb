@@ -4,6 +4,8 @@ module Fanfold
   # Sends the reports of attempts. Those that end while a request is under way share the next one.
   class Reporter
     BATCH_BYTES = 256 << 10
+    # With these statuses, a proxy may object to the size or content of one request.
+    CONTENT_STATUSES = [400, 403, 406, 413].freeze
 
     def initialize(connection, namespace)
       @connection = connection
@@ -25,14 +27,24 @@ module Fanfold
 
     private
 
+    # A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
     def deliver(session, batch)
-      error = post(session, batch.map(&:last))
-      return unless error
-      return batch.each { |one| deliver(session, [one]) } if batch.size > 1
+      while (error = post(session, batch.map(&:last)))
+        if !from_proxy?(error) || CONTENT_STATUSES.include?(error.status)
+          return batch.each { |one| deliver(session, [one]) } if batch.size > 1
+          return unless from_proxy?(post(session, [failure(*batch.first, error)]))
+        end
+        sleep 0.5
+      end
+    end
 
-      # A proxy may reject its size. The job would otherwise run again at once.
-      failure = { lease: batch.first.first.lease, error: { message: "the report was rejected: #{error.message}" } }
-      post(session, [JSON.generate(failure)])
+    def from_proxy?(error) = Connection::PROXY_CODES.include?(error&.code)
+
+    # Replaces a report that cannot be delivered. Work that has a result is not repeated.
+    def failure(attempt, report, error)
+      permanent = JSON.parse(report, max_nesting: false).key?("result")
+      message = "the report was rejected: #{Fanfold.text(error.message)}"
+      JSON.generate({ lease: attempt.lease, error: { message:, permanent: } })
     end
 
     # Returns the error with which the request was rejected, unless its session has ended.

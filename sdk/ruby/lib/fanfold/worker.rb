@@ -4,25 +4,23 @@ module Fanfold
   # Runs tasks in a pool of threads that all its queues share. Create it with Client#worker.
   class Worker
     MAX_WAIT = 0.2 # of a prefetched job, in seconds
+    RELEASE_WAIT = 2 # for the releases at the end of a shutdown, in seconds
+    private_constant :RELEASE_WAIT
 
     # Queues are a list in strict order, or a hash of weights. Lease and drain are in seconds.
     def initialize(connection, namespace, handlers, queues: ["default"], concurrency: 5, lease: 15, drain: 25)
       raise Error.new("INVALID", "concurrency must be from 1 to 10,000") unless (1..10_000).cover?(concurrency)
 
-      @connection = connection
       @handlers = handlers.transform_keys(&:to_s)
-      @lease = lease
       @drain = drain
-      @wait = [2, lease / 6.0].min # the lease must outlast two polls
       strict = !queues.is_a?(Hash)
       @hello = { namespace:, worker: "#{Socket.gethostname}-#{Process.pid}", tasks: @handlers.keys, strict:,
-                 queues: strict ? queues.reverse.zip(1..).to_h : queues, slots: concurrency, isolate: true,
-                 ttlMs: Messages.millis(lease), waitMs: Messages.millis(@wait) }
+                 queues: strict ? queues.reverse.zip(1..).to_h : queues, slots: concurrency, isolate: true }
       # The cluster prefetches only for a queue with slots of its own.
       @hello.update(queues: @hello[:queues].transform_values { concurrency }, slots: 0, strict: false) if queues.one?
       @concurrency = concurrency
       @prefetch = Prefetch.new
-      @nonce = { "Idempotency-Key" => SecureRandom.uuid } # a repeated first poll finds its session by it
+      @session = Session.new(connection, @hello, lease)
       @reporter = Reporter.new(connection, namespace)
       @waiting = Queue.new
       @lock = Mutex.new
@@ -31,28 +29,44 @@ module Fanfold
 
     def inspect = "#<Fanfold::Worker #{@hello[:worker]}>"
 
+    # Takes no further jobs, and keeps running until stop. It can be called from a signal handler.
+    def quiet
+      @quiet = true
+    end
+
     # Starts a graceful shutdown. It can be called from a signal handler.
     def stop
+      quiet
       @stopping_since = Fanfold.now if @stopping_since.nil?
     end
 
-    # Works until it is stopped, and through outages. Handlers may still be running when it returns,
-    # and their jobs go to other workers, so the process must then exit.
+    # Works until it is stopped, and through outages. It raises an Error if the cluster rejects the
+    # worker. Handlers may still be running when it returns. Their jobs go to other workers, except
+    # exclusive and at-most-once jobs, which keep their leases until they or the process end.
     def run
       @concurrency.times { background { work } }
-      helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
-      helpers << background { adapt } if @hello[:slots].zero?
+      @helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
+      @helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
-      # Closing releases the jobs that are left. An exclusive one must end with the process first.
-      heartbeat(held.any?(&:exclusive?) ? :stopped : :close)
+      release_unfinished
+      kept = held.any? { |attempt| keeps_lease?(attempt) }
+      @session.tell(kept ? :stopped : :close)
+      lingering = background { linger } if kept
+      nil
     ensure
-      @waiting.clear.close
-      helpers&.each(&:kill)
+      finish unless lingering
     end
 
     private
 
-    def background(&) = Thread.new(&).tap { |thread| thread.abort_on_exception = true }
+    # The error of a thread is raised by run. In the main thread, it would end the host's process.
+    def background
+      Thread.new do
+        yield
+      rescue Exception => e # rubocop:disable Lint/RescueException
+        @failure = e
+      end
+    end
 
     def held = @lock.synchronize { @held.values }
 
@@ -66,29 +80,18 @@ module Fanfold
       end
     end
 
-    # A poll is also a heartbeat.
     def poll
-      sent = Fanfold.now
-      request = @hello.merge(session: @session, running: held.map(&:lease))
-      request[:waitMs] = 100 if @stopping_since
-      _, response = @connection.request("/v1/worker/poll", JSON.generate(request), wait: @wait, headers: @nonce)
-      @lease_until = sent + @lease
-      @outage = false
-      accept(response)
-    rescue Error => e
-      raise unless e.transient?
+      raise @failure if @failure
 
-      Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
-      @outage = true
-      sleep 0.1
-    end
+      previous = @session.id
+      response = @session.poll(held.map(&:lease), @stopping_since ? 0.1 : @session.interval)
+      return unless response
 
-    def accept(response)
-      reason = response["session"] == @session ? :canceled : :lost
-      @session = response["session"]
+      reason = @session.id == previous ? :canceled : :lost
+      draining = -> { @quiet }
       @lock.synchronize do
         response["cancel"].each { |lease| @held[lease]&.stop(reason) }
-        response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session)) }
+        response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session.id, draining)) }
       end
     end
 
@@ -97,17 +100,22 @@ module Fanfold
         sleep 0.1
         release_waiting if held.size > @concurrency && held.any? { |attempt| attempt.waiting_for > MAX_WAIT }
         held.each do |attempt|
-          attempt.stop(:shutdown) if stopping_for > @drain / 2.0
+          # Stopping an at-most-once job early would only make it fail.
+          attempt.stop(:shutdown) if stopping_for > @drain / 2.0 && !attempt.at_most_once?
           # When the lease runs out, other workers may get the jobs. Only exclusive ones must stop.
-          attempt.stop(:lost) if attempt.exclusive? && Fanfold.now > @lease_until
+          attempt.stop(:lost) if attempt.exclusive? && @session.expired?
         end
       end
     end
 
+    def release(attempt) = @reporter.add(attempt, JSON.generate({ lease: attempt.lease, release: true }))
+
     def release_waiting
       @prefetch.pause
-      while (attempt = @waiting.pop(true))
-        @reporter.add(attempt, JSON.generate({ lease: attempt.lease, release: true }))
+      @waiting.size.times do
+        attempt = @waiting.pop(true)
+        # An at-most-once job is never prefetched, but can wait behind the jobs of a lost session.
+        attempt.at_most_once? ? @waiting.push(attempt) : release(attempt)
       end
     rescue ThreadError
       nil # none is left
@@ -117,34 +125,55 @@ module Fanfold
       told = nil
       loop do
         sleep 0.1
-        session, slots = wanted = [@session, @prefetch.wanted]
+        session, slots = wanted = [@session.id, @prefetch.wanted]
         next if session.nil? || wanted == told
 
         told = nil
-        work = { prefetch: [{ queue: @hello[:queues].keys.first, slots: }] }
-        body = JSON.generate({ session:, work:, namespace: @hello[:namespace] })
-        @connection.request("/fanfold.v1.Fanfold/SendWork", body)
+        @session.prefetch(slots)
         told = wanted
       rescue Error
         sleep 1 # the poll reports it
       end
     end
 
-    # Tells each session from the shutdown on to bring no more jobs.
+    # Tells each session of a quiet worker to bring no more jobs.
     def drain
       drained = nil
       loop do
         sleep 0.05
-        session = @session
-        drained = session if @stopping_since && session != drained && heartbeat(:drain)
+        session = @session.id
+        drained = session if @quiet && session != drained && @session.tell(:drain)
       end
     end
 
-    def heartbeat(flag)
-      body = JSON.generate({ session: @session, namespace: @hello[:namespace], flag => true })
-      @connection.retrying(2) { @connection.request("/v1/worker/heartbeat", body) } if @session
-    rescue Error
-      nil # the session then expires
+    # A release would start a second copy of an exclusive job, and fail an at-most-once job.
+    def keeps_lease?(attempt) = (attempt.exclusive? || attempt.at_most_once?) && attempt.waiting_for.zero?
+
+    def release_unfinished
+      release_waiting
+      held.select { |attempt| attempt.waiting_for.zero? }.each do |attempt|
+        attempt.stop(:shutdown)
+        release(attempt) unless keeps_lease?(attempt)
+      end
+      deadline = Fanfold.now + RELEASE_WAIT
+      sleep 0.02 until held.all? { |attempt| keeps_lease?(attempt) } || Fanfold.now > deadline
+    end
+
+    # It does not poll, because a poll could open another session and take new jobs.
+    def linger
+      until held.empty?
+        sleep @session.interval
+        @session.tell(:stopped)
+      end
+      @session.tell(:close)
+    ensure
+      finish
+    end
+
+    def finish
+      @waiting.clear.close
+      @helpers&.each(&:kill)
+      held.each { |attempt| attempt.stop(:shutdown) }
     end
   end
 end

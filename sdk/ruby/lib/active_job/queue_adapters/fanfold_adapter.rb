@@ -1,24 +1,7 @@
 # frozen_string_literal: true
 
 require "active_job"
-
-module Fanfold
-  # What every Active Job class gains.
-  module JobOptions
-    # Sets Fanfold's attempts and timeout, and the unique key: true for all arguments, or a function of them.
-    def fanfold_options(**options)
-      options.assert_valid_keys(:attempts, :timeout, :unique)
-      self.fanfold_settings = fanfold_settings.merge(options)
-    end
-
-    # Creates or updates a schedule, with either cron or every.
-    def fanfold_schedule(id, arguments = [], cron: nil, zone: nil, every: nil)
-      task, input, options = ActiveJob::QueueAdapters::FanfoldAdapter.submission(new(*arguments))
-      input = input.except("job_id", "enqueued_at") # each run has its own
-      Fanfold.client.schedule(id, task, input, cron:, zone:, every:, **options.except(:unique, :delay))
-    end
-  end
-end
+require_relative "../../fanfold/job_options"
 
 module ActiveJob
   # Active Job looks for adapters here.
@@ -45,14 +28,14 @@ module ActiveJob
 
       def enqueue_after_transaction_commit? = true
 
-      def stopping? = Fanfold.current&.stopped == :shutdown
+      # A continuation asks this at each checkpoint. Rails passes the job from 8.2 on.
+      def stopping?(_job = nil) = Fanfold.current&.draining? || false
 
       class << self
         def submission(job, time = nil)
           input = job.serialize
-          options = { name: job.class.name.gsub("::", "."), queue: job.queue_name, priority: job.priority&.clamp(0, 9),
-                      delay: time && (time.to_f - Time.now.to_f), unique: unique(job, input) }
-          [TASK, input, job.class.fanfold_settings.merge(options)]
+          delay = time && (time.to_f - Time.now.to_f)
+          [TASK, input, Fanfold::JobOptions.of(job).update(delay:, unique: unique(job, input))]
         end
 
         # The handler of TASK.

@@ -1,0 +1,68 @@
+# frozen_string_literal: true
+
+module Fanfold
+  # Keeps a worker's session alive. When the cluster has ended it, the next poll opens another.
+  class Session
+    # The interval is the time between two heartbeats, in seconds.
+    attr_reader :id, :interval
+
+    def initialize(connection, hello, lease)
+      @connection = connection
+      @lease = lease
+      @interval = [2, lease / 6.0].min # the lease must outlast two polls
+      @hello = hello.merge(ttlMs: Messages.millis(lease))
+      @nonce = { "Idempotency-Key" => SecureRandom.uuid } # a repeated first poll finds its session by it
+    end
+
+    # The ID is a secret.
+    def inspect = "#<Fanfold::Session>"
+
+    def expired? = Fanfold.now > @renewed + @lease
+
+    # Returns the response, or nil during an outage. A poll is also a heartbeat.
+    def poll(running, wait)
+      sent = Fanfold.now
+      body = JSON.generate(@hello.merge(session: id, running:, waitMs: Messages.millis(wait)))
+      _, response = @connection.request("/v1/worker/poll", body, wait: interval, headers: @nonce)
+      log_loss if id && id != response["session"]
+      @id = response["session"]
+      @renewed = sent
+      @outage = false
+      response
+    rescue Error => e
+      raise unless e.transient? || Connection::PROXY_CODES.include?(e.code)
+
+      Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
+      @outage = true
+      sleep 0.1
+      nil
+    end
+
+    # Sends a heartbeat with :drain, :stopped or :close. Returns whether it was answered.
+    def tell(flag)
+      return false unless id
+
+      body = JSON.generate({ session: id, namespace: @hello[:namespace], flag => true })
+      @connection.retrying(2) { @connection.request("/v1/worker/heartbeat", body) }
+      true
+    rescue Error
+      false # the session then expires
+    end
+
+    # Asks for that many jobs beyond the slots of the only queue.
+    def prefetch(slots)
+      work = { prefetch: [{ queue: @hello[:queues].keys.first, slots: }] }
+      body = JSON.generate({ session: id, work:, namespace: @hello[:namespace] })
+      @connection.request("/fanfold.v1.Fanfold/SendWork", body)
+    end
+
+    private
+
+    def log_loss
+      Fanfold.log("the worker has lost its lease of #{@lease} s after #{(Fanfold.now - @renewed).round} s without " \
+                  "a heartbeat, so its jobs may run again. Unless the network was down or the process suspended, " \
+                  "a native call has held Ruby's global lock: set --lease above the duration of that call")
+    end
+  end
+  private_constant :Session
+end

@@ -1,0 +1,44 @@
+# frozen_string_literal: true
+
+module Fanfold
+  # Reads what an Active Job class has declared for Sidekiq. While Sidekiq's gem is loaded, those
+  # declarations raise nothing, so each must either take effect or be reported.
+  module SidekiqOptions
+    MAX_ATTEMPTS = 10_000 # the cluster's limit
+    # These values describe what Fanfold does anyway.
+    DEFAULTS = { "queue" => "default", "dead" => "true", "backtrace" => "true" }.freeze
+    BLOCKS = { sidekiq_retry_in_block: "sidekiq_retry_in",
+               sidekiq_retries_exhausted_block: "sidekiq_retries_exhausted" }.freeze
+
+    class << self
+      # Returns the class's settings, with attempts from Sidekiq's retry unless it has its own.
+      def apply(job_class, settings)
+        return settings unless job_class.respond_to?(:get_sidekiq_options)
+
+        options = job_class.get_sidekiq_options
+        ignored(job_class, options).each { |name| Warnings.once("#{job_class}: #{name} has no effect") }
+        attempts = attempts_for(options["retry"])
+        return settings unless attempts
+
+        own = settings[:at_most_once] ? 1 : settings[:attempts]
+        Warnings.once("#{job_class}: fanfold_options overrides sidekiq_options retry") if own && own != attempts
+        own ? settings : settings.merge(attempts:)
+      end
+
+      private
+
+      def attempts_for(retries)
+        case retries
+        when false then 1
+        when Integer then (retries + 1).clamp(1, MAX_ATTEMPTS)
+        end
+      end
+
+      def ignored(job_class, options)
+        keys = options.reject { |key, value| key == "retry" || DEFAULTS[key] == value.to_s }.keys
+        keys.map { |key| "sidekiq_options #{key}" } + BLOCKS.filter_map { |block, name| name if job_class.try(block) }
+      end
+    end
+  end
+  private_constant :SidekiqOptions
+end

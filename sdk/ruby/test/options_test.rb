@@ -1,0 +1,62 @@
+# frozen_string_literal: true
+
+require_relative "helper"
+require "sidekiq"
+
+class OptionsTest < FanfoldTest
+  class ChargeJob < Probe::NoteJob
+    include Sidekiq::Worker::Options # as Sidekiq's engine does for every job class
+
+    def perform
+      super(self.class.name.demodulize)
+      raise IOError
+    end
+  end
+
+  def setup
+    super
+    use_own_namespace
+  end
+
+  def job_class(name, parent = ChargeJob, &body) = self.class.const_set(name, Class.new(parent, &body))
+
+  def warnings = @log.string.scan(/fanfold: OptionsTest::(.*)/).flatten
+
+  def test_sidekiq_retry_and_at_most_once_limit_the_runs
+    never = job_class("Never") { sidekiq_options retry: false }
+    classes = [
+      never,
+      job_class("Inherited", never),
+      job_class("Zero") { sidekiq_options retry: 0 },
+      job_class("Two") { sidekiq_options retry: 2 },
+      job_class("Own", never) { fanfold_options attempts: 2 },
+      job_class("Once") { fanfold_options at_most_once: true }
+    ]
+    with_worker { classes.each { |one| exhaust(one.perform_later.provider_job_id) } }
+    assert_equal({ "Never" => 1, "Inherited" => 1, "Zero" => 1, "Two" => 3, "Own" => 2, "Once" => 1 }, notes.tally)
+    assert_equal ["Own: fanfold_options overrides sidekiq_options retry"], warnings
+  end
+
+  def test_what_has_no_effect_warns_once
+    habits = job_class("Habits") do
+      sidekiq_options dead: false, unique_for: 60, queue: :default, retry: 1_000_000
+      sidekiq_retry_in { 1 }
+      sidekiq_retries_exhausted { nil }
+    end
+    [9, 10, 20].each { |priority| habits.set(priority:).perform_later }
+    names = ["sidekiq_options dead", "sidekiq_options unique_for", "sidekiq_retry_in", "sidekiq_retries_exhausted"]
+    assert_equal [*names.map { |name| "Habits: #{name} has no effect" },
+                  "Habits: priorities go from 0 to 9, so all beyond 9 count as 9"], warnings
+  end
+
+  def test_the_overlap_policy_reaches_the_schedule
+    unique = job_class("Unique") { fanfold_options unique: true }
+    stored = [nil, :allow, :queue_one, "cancel-old"].map do |overlap|
+      unique.fanfold_schedule("rent", every: 1.day, overlap:)
+      client.call("GetSchedule", name: "rent").dig("schedule", "schedule", "overlap")
+    end
+    assert_equal %w[SKIP ALLOW QUEUE_ONE CANCEL_OLD], stored
+    assert_equal ["Unique: unique has no effect on the runs of the schedule rent"], warnings
+    assert_equal "INVALID", assert_raises(Fanfold::Error) { unique.fanfold_schedule("x", every: 9, overlap: :no) }.code
+  end
+end

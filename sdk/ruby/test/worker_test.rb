@@ -1,0 +1,103 @@
+# frozen_string_literal: true
+
+require_relative "helper"
+
+class WorkerTest < FanfoldTest
+  def sessions(queue) = client.call("ListWorkers").fetch("workers", []).select { |one| one.to_json.include?(queue) }
+
+  # Yields a client whose requests pass a proxy. It answers with the status that reject returns for a body.
+  def behind_proxy(reject)
+    server = TCPServer.new("127.0.0.1", 0)
+    acceptor = Thread.new { loop { Thread.new(server.accept) { |socket| forward(socket, reject) } } }
+    yield Fanfold::Client.new(address: "127.0.0.1:#{server.addr[1]}", namespace: client.namespace)
+  ensure
+    acceptor.kill.join
+    server.close
+  end
+
+  def forward(socket, reject)
+    return unless (head = socket.gets("\r\n\r\n"))
+
+    body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
+    status = reject.call(body)
+    return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n[]") if status
+
+    TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
+      node.write(head.sub("\r\n", "\r\nConnection: close\r\n"), body)
+      socket.write(node.read)
+    end
+  ensure
+    socket.close
+  end
+
+  # The shutdown period is longer than the test waits, so only the signal itself can interrupt the job.
+  def test_a_continuation_resumes_at_its_cursor_after_quiet_and_after_a_deploy
+    flags = ["-r", "#{__dir__}/jobs.rb", "-q", "import,0", "-t", "600", "--lease", "5"]
+    Probe::ImportJob.perform_later
+    with_process(*flags, err: "worker.log") do |pid|
+      eventually { notes == ["from 0"] }
+      Process.kill("TTIN", pid)
+      eventually { File.read("worker.log").include?("jobs.rb") }
+      Process.kill("TSTP", pid)
+      eventually { notes.size == 2 && sessions("import").all? { |one| one["draining"] } }
+      with_process(*flags) do |successor|
+        client.call("StartJob", id: notes.last.split.last)
+        eventually { notes.size == 3 }
+        Process.kill("TERM", successor)
+        eventually { notes.size == 4 }
+      end
+      assert_nil Process.wait(pid, Process::WNOHANG | Process::WUNTRACED)
+    end
+    assert_equal ["from 0", "from 1"], notes.grep(/from/)
+  end
+
+  def test_a_canceled_job_does_not_continue_after_a_deploy
+    attempt = Fanfold::Attempt.new({}, "1", -> { true })
+    assert_predicate attempt, :draining?
+    attempt.stop(:canceled)
+    refute_predicate attempt, :draining?
+    refute_predicate ActiveJob::Base.queue_adapter, :stopping?
+  end
+
+  def test_an_unread_configuration_and_a_lost_lease_are_logged
+    FileUtils.mkdir_p("other/config")
+    File.write("other/config/sidekiq.yml", "")
+    File.write("other/config/environment.rb", 'require "fanfold"; Fanfold.client = Fanfold::Client.new(namespace: "x")')
+    Fanfold.client = Fanfold::Client.new(namespace: "x")
+    with_process("-r", "other", "--lease", "1", err: "worker.log") do |pid|
+      exhaust(client.submit("active_job", {}, attempts: 1))
+      Process.kill("STOP", pid)
+      eventually { sessions("default").empty? }
+      Process.kill("CONT", pid)
+      eventually { File.read("worker.log").match?(/sidekiq.yml is not read.*lost its lease of 1.0 s.*--lease/m) }
+    end
+  end
+
+  def test_a_result_that_cannot_be_serialized_or_delivered_does_not_repeat_the_work
+    use_own_namespace
+    runs = []
+    results = [Float::NAN, "x" * 9000, "late"]
+    outage = 4 # reports, with a status that could also be about their content
+    reject = lambda do |body|
+      next 413 if body.size > 9000
+
+      403 if runs.last == 2 && body.include?("reports") && (outage -= 1) >= 0
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(n, _) { results[runs.push(n).last] } }, via:) do
+        assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
+        assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
+        assert_equal "late", client.result(client.submit("t", 2))
+      end
+    end
+    assert_equal [0, 1, 2], runs
+  end
+
+  def test_the_error_of_a_background_thread_is_raised_by_run_and_not_in_the_main_thread
+    use_own_namespace
+    client.submit("t")
+    Fanfold.logger = Object.new # it cannot log the handler's failure
+    worker = client.worker({ "t" => ->(*) { raise IOError } }, lease: 5)
+    capture_io { assert Thread.new { assert_raises(NoMethodError) { worker.run } }.join(90) }
+  end
+end
