@@ -1,16 +1,21 @@
-// A Fanfold client and hosted worker. Copy this file into a project that has the generic host, such
-// as an ASP.NET Core application. docs/migrate/hangfire.md shows how to use it.
+// A Fanfold client and hosted worker, for applications that have the generic host, such as those of
+// ASP.NET Core. docs/migrate/hangfire.md shows how to use it. The package Fanfold is built from this
+// file, which stays self-contained because projects may also copy it.
 #nullable enable
 
 using System;
+using System.Collections;
 using System.Collections.Concurrent;
 using System.Collections.Generic;
 using System.IO;
 using System.Linq;
 using System.Net.Http;
 using System.Net.Security;
+using System.Reflection;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
 using System.Threading;
 using System.Threading.Tasks;
 using Microsoft.Extensions.DependencyInjection;
@@ -21,7 +26,15 @@ using Microsoft.Extensions.Logging;
 namespace Fanfold;
 
 /// <summary>A kind of job. Attempts include the first; 0 selects the default of 25.</summary>
-public sealed record JobType<TInput>(string Name, string Queue = "default", int Attempts = 0, TimeSpan Timeout = default);
+public sealed record JobType<TInput>(
+    string Name, string Queue = "default", int Attempts = 0, TimeSpan Timeout = default)
+{
+    /// <summary>The job fails instead of running again, even after a crash or a shutdown.</summary>
+    public bool AtMostOnce { get; init; }
+}
+
+/// <summary>What a recurring job does when a run is due and the previous one is unfinished.</summary>
+public enum ScheduleOverlap { Skip, Allow, QueueOne, CancelOld }
 
 public sealed class FanfoldOptions
 {
@@ -36,6 +49,9 @@ public sealed class FanfoldOptions
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(30);
     /// <summary>How many jobs run at once, in all queues together.</summary>
     public int WorkerCount { get; set; } = 20;
+    /// <summary>The queues to serve, in strict order. If empty, those of all handlers take turns.</summary>
+    public string[] Queues { get; set; } = [];
+    /// <summary>How long the worker keeps its jobs without a heartbeat: 1 s to 10 min.</summary>
     public TimeSpan Lease { get; set; } = TimeSpan.FromSeconds(15);
     /// <summary>How long a shutdown waits. Jobs are canceled halfway. Keep it below the host's ShutdownTimeout.</summary>
     public TimeSpan Drain { get; set; } = TimeSpan.FromSeconds(25);
@@ -50,6 +66,9 @@ public sealed class FanfoldException(string code, string message, Exception? inn
 {
     public string Code { get; } = code;
     internal bool Transient => Code is "NO_LEADER" or "NOT_LEADER" or "OUTCOME_UNKNOWN" or "OVERLOADED";
+    // No node answers a worker with these codes.
+    internal bool FromProxy => Code is "HTTP" or "NOT_FOUND";
+    internal int Status { get; init; }
 }
 
 /// <summary>A handler's error that other languages can recognize by its Type, or that is not retried.</summary>
@@ -97,11 +116,19 @@ public static class FanfoldServices
         this IServiceCollection services, JobType<TInput> type, Func<TService, TInput, JobContext, Task<TResult>> run) where TService : class
     {
         services.TryAddScoped<TService>();
-        return services.AddHostedService<Worker>().AddSingleton(new Handler(type.Name, type.Queue, async (scope, input, context) =>
+        async Task<byte[]> RunAsync(IServiceProvider scope, Values values, JsonElement input, JobContext context)
         {
-            var json = scope.GetRequiredService<FanfoldOptions>().Json;
-            return JsonSerializer.SerializeToUtf8Bytes(await run(scope.GetRequiredService<TService>(), input.Deserialize<TInput>(json)!, context), json);
-        }));
+            var result = await run(scope.GetRequiredService<TService>(), values.Read<TInput>(input)!, context);
+            try
+            {
+                return values.Write(result);
+            }
+            catch (Exception e) // the work is done, and another attempt would only repeat it
+            {
+                throw new JobException("the result cannot be serialized: " + e.Message, e) { Permanent = true };
+            }
+        }
+        return services.AddHostedService<Worker>().AddSingleton(new Handler(type.Name, type.Queue, RunAsync));
     }
 
     /// <summary>The same, for a handler without a result.</summary>
@@ -117,8 +144,10 @@ public static class FanfoldServices
 /// <summary>It is thread-safe, and repeats failed calls without creating duplicates.</summary>
 public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>? logger = null) : IDisposable
 {
+    private const string Never = "0 0 31 2 *"; // Hangfire's Cron.Never()
     private readonly Connection nodes = new(options, options.Token ?? options.WorkerToken);
-    private readonly ConcurrentDictionary<string, bool> noted = new();
+    private readonly Warnings warnings = new(logger);
+    private readonly Values values = new(options, new Warnings(logger));
 
     /// <summary>Returns the job's ID once it is durable. For a day, the same key returns the same job.</summary>
     public async Task<string> EnqueueAsync<T>(JobType<T> type, T input, TimeSpan delay = default, string? key = null, CancellationToken cancel = default)
@@ -128,28 +157,54 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
             options.Namespace,
             task = type.Name,
             type.Queue,
-            input = JsonSerializer.SerializeToElement(input, options.Json),
+            input = Connection.Decode(values.Write(input)),
             key = string.IsNullOrEmpty(key) ? Guid.NewGuid().ToString() : key,
             delayMs = Connection.Millis(delay),
             maxAttempts = type.Attempts,
+            type.AtMostOnce,
             timeoutMs = Connection.Millis(type.Timeout),
         }, cancel);
         foreach (var note in response.TryGetProperty("notes", out var notes) ? notes.Deserialize<string[]>()! : [])
         {
-            if (noted.Count < 1000 && noted.TryAdd(note, true)) logger?.LogWarning("{Note}", note); // why no worker can run it yet
+            warnings.Once(note); // why no worker can run it yet
         }
         return response.GetProperty("id").GetString()!;
     }
 
     /// <summary>Creates or updates a recurring job, by default in UTC. It needs the role operate.</summary>
-    public Task AddOrUpdateRecurringAsync<T>(string name, JobType<T> type, T input, string cron, TimeZoneInfo? timeZone = null, CancellationToken cancel = default)
+    public Task AddOrUpdateRecurringAsync<T>(
+        string name, JobType<T> type, T input, string cron, TimeZoneInfo? timeZone = null,
+        CancellationToken cancel = default, ScheduleOverlap overlap = ScheduleOverlap.Skip)
     {
         var zone = timeZone is { HasIanaId: false } && TimeZoneInfo.TryConvertWindowsIdToIanaId(timeZone.Id, out var iana) ? iana : timeZone?.Id;
-        var ofStep = new { type.Queue, timeout_ms = Connection.Millis(type.Timeout), retry = new { max_attempts = type.Attempts } };
+        var fields = cron.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        if (fields is [.., [not ('*' or '?'), ..], _, [not ('*' or '?'), ..]])
+        {
+            warnings.Once($"The recurring job {name} runs when either day field matches. Hangfire requires both.");
+        }
+        var ofStep = new Dictionary<string, object>
+        {
+            ["queue"] = type.Queue,
+            ["timeout_ms"] = Connection.Millis(type.Timeout),
+            ["retry"] = new { max_attempts = type.Attempts },
+        };
+        if (type.AtMostOnce) ofStep["at_most_once"] = true;
         var step = new { type.Name, kind = "task", task = type.Name, input = new { op = "input" }, options = ofStep };
         var graph = Connection.Encode(new { v = 1, type.Name, steps = new[] { step }, output = new { op = "step", step = type.Name } });
-        var inline = JsonSerializer.SerializeToUtf8Bytes(input, options.Json);
-        return CallAsync("SetSchedule", new { schedule = new { options.Namespace, name, cron, zone, graph, input = new { inline } } }, cancel);
+        var schedule = new
+        {
+            options.Namespace,
+            name,
+            // The cluster rejects a date that does not exist. A schedule that has ended has no runs
+            // either, and can still be triggered.
+            cron = cron == Never ? "@yearly" : cron,
+            endMs = cron == Never ? 1 : 0,
+            zone,
+            overlap = JsonNamingPolicy.SnakeCaseUpper.ConvertName(overlap.ToString()),
+            graph,
+            input = new { inline = values.Write(input) },
+        };
+        return CallAsync("SetSchedule", new { schedule }, cancel);
     }
 
     public async Task RemoveRecurringAsync(string name, CancellationToken cancel = default)
@@ -161,7 +216,14 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         catch (FanfoldException e) when (e.Code == "NOT_FOUND") { }
     }
 
-    public Task CancelAsync(string id, CancellationToken cancel = default) => CallAsync("CancelJob", new { options.Namespace, id }, cancel);
+    public async Task CancelAsync(string id, CancellationToken cancel = default)
+    {
+        var response = await CallAsync("CancelJob", new { options.Namespace, id }, cancel);
+        if (response.TryGetProperty("state", out var state) && state.GetString() is "SUCCESS" or "FAILURE")
+        {
+            logger?.LogWarning("Canceling the job {Job} has no effect: it has ended with {State}", id, state);
+        }
+    }
 
     /// <summary>Waits for a job. With JOB_FAILED, the inner exception is a JobException.</summary>
     public async Task<T?> ResultAsync<T>(string id, CancellationToken cancel = default)
@@ -169,7 +231,8 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         var path = $"/v1/jobs/{Uri.EscapeDataString(id)}/result?waitMs=2000&namespace={Uri.EscapeDataString(options.Namespace)}";
         while (true)
         {
-            if (await SendAsync(path, null, cancel) is { ValueKind: not JsonValueKind.Undefined } result) return result.Deserialize<T>(options.Json);
+            var result = await SendAsync(path, null, cancel);
+            if (result.ValueKind != JsonValueKind.Undefined) return values.Read<T>(result);
         }
     }
 
@@ -182,12 +245,175 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
     private Task<JsonElement> SendAsync(string path, object? request, CancellationToken cancel) => nodes.SendAsync(path, request, options.Timeout, cancel);
 }
 
+// Logs what would otherwise be repeated for every job.
+internal sealed class Warnings(ILogger? logger)
+{
+    private const int MaxMessages = 1000;
+    private readonly ConcurrentDictionary<string, bool> logged = new();
+
+    internal void Once(string message)
+    {
+        if (logged.Count < MaxMessages && logged.TryAdd(message, true)) logger?.LogWarning("{Note}", message);
+    }
+}
+
+// Converts inputs and results, and warns of what System.Text.Json would lose in silence. A warning
+// names types and members, but no values.
+internal sealed class Values(FanfoldOptions options, Warnings warnings)
+{
+    private const int MaxCompared = 1000; // members and items of one value
+    private readonly Lazy<JsonSerializerOptions> filling = new(() => WithFilling(options.Json));
+    private readonly Lazy<JsonSerializerOptions> strict =
+        new(() => new(WithFilling(options.Json)) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow });
+
+    private readonly record struct Part(string Path, object? Sent, object? Arrived);
+
+    internal byte[] Write<T>(T value)
+    {
+        var json = JsonSerializer.SerializeToUtf8Bytes(value, options.Json);
+        if (value is null or string or JsonElement || typeof(T) == typeof(object)) return json; // nothing to restore
+        try
+        {
+            Compare(new Part(NameOf(typeof(T)), value, ReadLeniently<T>(Connection.Decode(json))));
+        }
+        catch (Exception e) // the reader may have another type, or another language
+        {
+            Warn(NameOf(typeof(T)), $"reading it throws {e.GetType().Name}");
+        }
+        return json;
+    }
+
+    internal T? Read<T>(JsonElement json)
+    {
+        try
+        {
+            return json.Deserialize<T>(strict.Value);
+        }
+        catch (Exception e)
+        {
+            var value = ReadLeniently<T>(json);
+            var member = (e as JsonException)?.Path?.Split('.')[^1] ?? "a collection";
+            Warn(NameOf(typeof(T)), $"{JsonEncodedText.Encode(member)} is dropped, as after a rename");
+            return value;
+        }
+    }
+
+    private T? ReadLeniently<T>(JsonElement json)
+    {
+        try
+        {
+            return json.Deserialize<T>(filling.Value);
+        }
+        catch (Exception) // a get-only collection that cannot be filled must not fail the job
+        {
+            return json.Deserialize<T>(options.Json);
+        }
+    }
+
+    private void Warn(string path, string how) => warnings.Once($"{path} does not survive serialization: {how}");
+
+    // It goes breadth first, so that one long list does not use up the limit before its neighbors.
+    private void Compare(Part whole)
+    {
+        List<Part> parts = [whole];
+        for (var i = 0; i < parts.Count; i++)
+        {
+            if (ChangeOf(parts[i]) is { } change) Warn(parts[i].Path, change);
+            else parts.AddRange(PartsOf(parts[i]).Take(MaxCompared - parts.Count));
+        }
+    }
+
+    private string? ChangeOf(Part part)
+    {
+        const string Differs = "it arrives with another value; a property needs a public setter or [JsonInclude]";
+        var (_, sent, arrived) = part;
+        if (sent is null || arrived is null) return sent == arrived ? null : Differs;
+        var kind = filling.Value.GetTypeInfo(arrived.GetType()).Kind;
+        if (kind is JsonTypeInfoKind.Enumerable or JsonTypeInfoKind.Dictionary)
+        {
+            return ItemsOf(sent)?.Count() - ItemsOf(arrived)?.Count() is null or 0 ? null : Differs;
+        }
+        if (sent.GetType() != arrived.GetType() && (kind == JsonTypeInfoKind.Object || arrived is JsonElement))
+        {
+            return $"{NameOf(sent.GetType())} arrives as {NameOf(arrived.GetType())}";
+        }
+        return kind == JsonTypeInfoKind.Object || SameJson(sent, arrived, options.Json) ? null : Differs;
+    }
+
+    private IEnumerable<Part> PartsOf(Part part)
+    {
+        if (part is not (var path, { } sent, { } arrived)) return [];
+        var contract = filling.Value.GetTypeInfo(arrived.GetType());
+        return contract.Kind switch
+        {
+            JsonTypeInfoKind.Object =>
+                from member in contract.Properties
+                where member.Get is not null && !member.IsExtensionData
+                let name = (member.AttributeProvider as MemberInfo)?.Name ?? member.Name
+                select new Part($"{path}.{name}", member.Get!(sent), member.Get(arrived)),
+            JsonTypeInfoKind.Dictionary when sent is IDictionary before && arrived is IDictionary after =>
+                before.Keys.Cast<object>().Select(key => new Part(path + "[]", before[key], after[key])),
+            JsonTypeInfoKind.Enumerable when ItemsOf(sent) is { } before && ItemsOf(arrived) is { } after =>
+                before.Zip(after, (one, other) => new Part(path + "[]", one, other)),
+            _ => [],
+        };
+    }
+
+    // It is null for a lazy sequence, such as a query, which must not run a second time.
+    private static IEnumerable<object?>? ItemsOf(object value) =>
+        value is ICollection || (value is not IEnumerator && ItemType(value.GetType()) is not null)
+            ? ((IEnumerable)value).Cast<object?>()
+            : null;
+
+    // Returns the T of an ICollection<T>.
+    private static Type? ItemType(Type type) => type.GetInterfaces().Append(type)
+        .FirstOrDefault(one => one.IsGenericType && one.GetGenericTypeDefinition() == typeof(ICollection<>))
+        ?.GenericTypeArguments[0];
+
+    private static string NameOf(Type type) => type.IsGenericType
+        ? $"{type.Name.Split('`')[0]}<{string.Join(", ", type.GenericTypeArguments.Select(NameOf))}>"
+        : type.Name;
+
+    private static bool SameJson<T>(T one, T other, JsonSerializerOptions json) =>
+        Equals(one, other) || JsonSerializer.Serialize(one, json) == JsonSerializer.Serialize(other, json);
+
+    private static JsonSerializerOptions WithFilling(JsonSerializerOptions json) => new(json)
+    {
+        TypeInfoResolver = (json.TypeInfoResolver ?? new DefaultJsonTypeInfoResolver()).WithAddedModifier(AddSetters),
+    };
+
+    // Gives get-only collections a setter that replaces their items. JsonObjectCreationHandling.Populate
+    // would append to the items of an initializer, and does not work with constructor parameters.
+    private static void AddSetters(JsonTypeInfo contract)
+    {
+        foreach (var member in contract.Properties)
+        {
+            if (member is not { Get: { } get, Set: null, IsExtensionData: false }) continue;
+            if (member.PropertyType.IsArray || ItemType(member.PropertyType) is not { } item) continue;
+            var fill = typeof(Values).GetMethod(nameof(Fill), BindingFlags.NonPublic | BindingFlags.Static)!
+                .MakeGenericMethod(item)
+                .CreateDelegate<Action<object?, object?, JsonSerializerOptions>>();
+            member.Set = (owner, items) => fill(get(owner), items, contract.Options);
+        }
+    }
+
+    private static void Fill<T>(object? collection, object? items, JsonSerializerOptions json)
+    {
+        if (collection is not ICollection<T> { IsReadOnly: false } target || items is not ICollection<T> source) return;
+        if (target.Count == source.Count && SameJson(target, source, json)) return; // other threads may share it
+        target.Clear();
+        foreach (var item in source) target.Add(item);
+    }
+}
+
 // Sends requests to one node, and moves to the next when that fails. A follower forwards them.
 internal sealed class Connection : IDisposable
 {
     // The depth is above the cluster's limit, so that one job's input cannot spoil a whole poll.
     internal static readonly JsonSerializerOptions Wire = new() { PropertyNamingPolicy = JsonNamingPolicy.CamelCase, MaxDepth = 10_100 };
     private readonly HttpClient http;
+    // Opening a connection needs the thread pool, so no other request may take the one of Send.
+    private readonly HttpClient reserved;
     private readonly string[] nodes;
     private int current;
 
@@ -195,19 +421,26 @@ internal sealed class Connection : IDisposable
     {
         var scheme = options.Certificates is null ? "http://" : "https://";
         nodes = [.. options.Address.Split(',', StringSplitOptions.TrimEntries).Select(a => (a.Contains("://") ? a : scheme + a).TrimEnd('/'))];
-        var handler = new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false, ConnectTimeout = TimeSpan.FromSeconds(3) };
-        if (options.Certificates is { } directory) handler.SslOptions = ReadCertificates(directory);
-        http = new HttpClient(handler);
-        http.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString()); // a repeated first poll finds its session by it
-        if (token is not null) http.DefaultRequestHeaders.Authorization = new("Bearer", token);
+        var tls = options.Certificates is { } directory ? ReadCertificates(directory) : new();
+        http = NewClient(tls, token);
+        reserved = NewClient(tls, token);
+        // A repeated first poll finds its session by it.
+        reserved.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
     }
 
     internal static long Millis(TimeSpan span) => (long)Math.Max(0, Math.Ceiling(span.TotalMilliseconds));
 
     internal static byte[] Encode(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Wire);
 
+    internal static JsonElement Decode(ReadOnlySpan<byte> json) => JsonSerializer.Deserialize<JsonElement>(json, Wire);
+
+    // Makes one try on the caller's thread, which works even if the thread pool is exhausted.
+    internal JsonElement Send(string path, object request) =>
+        SendAsync(path, request, TimeSpan.Zero, default, blocking: true).GetAwaiter().GetResult();
+
     // Uses GET without a request. The response is undefined for the status 202.
-    internal async Task<JsonElement> SendAsync(string path, object? request, TimeSpan retryFor, CancellationToken cancel)
+    internal async Task<JsonElement> SendAsync(
+        string path, object? request, TimeSpan retryFor, CancellationToken cancel, bool blocking = false)
     {
         var (body, began) = (request is null ? null : Encode(request), Environment.TickCount64);
         for (var tries = 0; ; tries++)
@@ -215,20 +448,48 @@ internal sealed class Connection : IDisposable
             var node = Volatile.Read(ref current);
             try
             {
-                return await TryAsync(nodes[node] + path, body, cancel);
+                return await TryAsync(nodes[node] + path, body, blocking, cancel);
             }
-            catch (FanfoldException e) when (e.Transient)
+            catch (FanfoldException e) when (e.Transient || e.Code == "HTTP")
             {
                 Interlocked.CompareExchange(ref current, (node + 1) % nodes.Length, node);
+                if (!e.Transient) throw;
                 if (Environment.TickCount64 - began >= retryFor.TotalMilliseconds) throw new FanfoldException("OUTCOME_UNKNOWN", e.Message, e);
                 await Task.Delay(20 * Math.Min(tries, 25), cancel);
             }
         }
     }
 
-    public void Dispose() => http.Dispose();
+    public void Dispose()
+    {
+        http.Dispose();
+        reserved.Dispose();
+    }
 
-    private async Task<JsonElement> TryAsync(string url, byte[]? body, CancellationToken cancel)
+    private static HttpClient NewClient(SslClientAuthenticationOptions tls, string? token)
+    {
+        var client = new HttpClient(new SocketsHttpHandler
+        {
+            UseProxy = false,
+            AllowAutoRedirect = false,
+            ConnectTimeout = TimeSpan.FromSeconds(3),
+            ResponseDrainTimeout = TimeSpan.Zero, // disposing an unread response closes its connection
+            SslOptions = tls,
+        });
+        if (token is not null) client.DefaultRequestHeaders.Authorization = new("Bearer", token);
+        return client;
+    }
+
+    private static byte[] ReadBody(HttpResponseMessage response, CancellationToken cancel)
+    {
+        using var source = response.Content.ReadAsStream(cancel);
+        using var abort = cancel.Register(source.Dispose); // a blocking read takes no token
+        using var body = new MemoryStream();
+        source.CopyTo(body);
+        return body.ToArray();
+    }
+
+    private async Task<JsonElement> TryAsync(string url, byte[]? body, bool blocking, CancellationToken cancel)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
         limit.CancelAfter(5000 + (body?.Length ?? 0) / 1000);
@@ -236,11 +497,15 @@ internal sealed class Connection : IDisposable
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
         try
         {
-            using var response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, limit.Token);
+            using var response = blocking
+                ? reserved.Send(request, HttpCompletionOption.ResponseHeadersRead, limit.Token)
+                : await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, limit.Token);
             limit.CancelAfter(60_000); // the body may be large
-            var bytes = await response.Content.ReadAsByteArrayAsync(limit.Token);
+            var bytes = blocking
+                ? ReadBody(response, limit.Token)
+                : await response.Content.ReadAsByteArrayAsync(limit.Token);
             var isJson = response.Content.Headers.ContentType?.MediaType == "application/json";
-            var json = JsonSerializer.Deserialize<JsonElement>(isJson ? bytes : "{}"u8, Wire);
+            var json = Decode(isJson ? bytes : "{}"u8);
             return (int)response.StatusCode switch { 200 when isJson => json, 202 => default, var status => throw ErrorOf(status, json) };
         }
         catch (Exception e) when (e is HttpRequestException or IOException or JsonException or OperationCanceledException && !cancel.IsCancellationRequested)
@@ -251,16 +516,22 @@ internal sealed class Connection : IDisposable
 
     private static FanfoldException ErrorOf(int status, JsonElement info)
     {
-        string Text(string name) => info.TryGetProperty(name, out var value) ? value.ToString() : "";
-        var detailed = info.TryGetProperty("details", out var details);
+        static JsonElement? Member(JsonElement of, string name) => // a proxy can send any JSON
+            of.ValueKind == JsonValueKind.Object && of.TryGetProperty(name, out var value) ? value : null;
+        string Text(string name) => Member(info, name)?.ToString() ?? "";
+        var details = Member(info, "details");
         if (status == 422)
         {
-            var error = new JobException(Text("message")) { Type = Text("type"), Details = detailed ? details : null };
+            var error = new JobException(Text("message")) { Type = Text("type"), Details = details };
             return new(Text("code") == "CANCELED" ? "JOB_CANCELED" : "JOB_FAILED", error.Message, error);
         }
-        if (details.ValueKind == JsonValueKind.Array && details.GetArrayLength() > 0 && details[0].TryGetProperty("debug", out var wrapped)) info = wrapped;
+        if (details is { ValueKind: JsonValueKind.Array } list) // the full API wraps its errors
+        {
+            info = Member(list.EnumerateArray().FirstOrDefault(), "debug") ?? info;
+        }
         if (Text("code") is [>= 'A' and <= 'Z', ..] code) return new(code, Text("message"));
-        return new(status is 408 or 429 or 500 or > 501 ? "OUTCOME_UNKNOWN" : "HTTP", $"HTTP {status} {Text("message")}");
+        var temporary = status is 408 or 429 or 500 or > 501;
+        return new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", $"HTTP {status} {Text("message")}") { Status = status };
     }
 
     private static SslClientAuthenticationOptions ReadCertificates(string directory)
@@ -276,123 +547,224 @@ internal sealed class Connection : IDisposable
     }
 }
 
-internal sealed record Handler(string Name, string Queue, Func<IServiceProvider, JsonElement, JobContext, Task<byte[]>> Run);
+internal sealed record Handler(
+    string Name, string Queue, Func<IServiceProvider, Values, JsonElement, JobContext, Task<byte[]>> Run);
 
 // Runs only the registered handlers: nothing in a job names a type or a method.
-internal sealed class Worker(FanfoldOptions options, IEnumerable<Handler> registered, IServiceScopeFactory scopes, ILogger<Worker> logger) : BackgroundService
+//
+// After its first await, a handler runs on the thread pool, and may block there. So the worker polls
+// on a thread of its own, and raises the pool's minimum for the sake of its reports and the host.
+internal sealed class Worker(
+    FanfoldOptions options, IEnumerable<Handler> registered, IServiceScopeFactory scopes, ILogger<Worker> logger,
+    IHostApplicationLifetime? lifetime = null) : BackgroundService
 {
-    private sealed record Assignment(string Lease, string Task, JsonElement Input, string Job, string Key, int Attempt, long TimeoutMs, bool Exclusive,
-        Dictionary<string, string>? Headers);
+    private sealed record Assignment(
+        string Lease, string Task, JsonElement Input, string Job, string Key, int Attempt, long TimeoutMs,
+        bool Exclusive, bool AtMostOnce, Dictionary<string, string>? Headers);
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
-    private sealed record Running(JobContext Context, bool Exclusive, long Deadline);
+    private sealed record Success(string Lease, JsonElement Result);
+    private sealed record Running(Assignment Task, JobContext Context, long Deadline)
+    {
+        // It is set by the handler's end or by the shutdown, whichever comes first.
+        internal TaskCompletionSource<object> Report { get; } = new();
+        // A release would start a second copy of an exclusive job, and fail an at-most-once job.
+        internal bool KeepsLease => Task.Exclusive || Task.AtMostOnce;
+    }
+
+    private const string HeartbeatPath = "/v1/worker/heartbeat";
+    private const int LogIntervalMs = 30_000; // of a failure that lasts
+    private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
+    private static readonly Lock PoolSize = new();
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
     private readonly Connection nodes = new(options, options.WorkerToken ?? options.Token);
+    private readonly Values values = new(options, new Warnings(logger));
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
+    private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, stoppingSince = long.MaxValue;
-    private bool outage;
+    private (string Code, long Time)? loggedFailure;
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
+    private long LeaseMs => Connection.Millis(options.Lease);
+    private int HeartbeatMs => (int)Math.Min(2000, LeaseMs / 6); // the lease must outlast two polls
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var ended = new CancellationTokenSource();
+        // The host cancels stoppingToken only when the web server has finished its open requests.
+        using var early = lifetime?.ApplicationStopping.Register(BeginShutdown);
+        using var late = stoppingToken.Register(BeginShutdown);
         using var watch = new Timer(_ => Watch(), null, 50, 50);
-        using var shutdown = stoppingToken.Register(() =>
+        var raised = options.WorkerCount > 0 && AddPoolThreads(options.WorkerCount);
+        await OnOwnThread(PollUntilDrained);
+        if (raised) AddPoolThreads(-options.WorkerCount);
+
+        await ReleaseUnfinishedAsync();
+        if (held.Values.Any(one => one.KeepsLease))
         {
-            Volatile.Write(ref stoppingSince, Now);
-            _ = TellAsync("drain");
-        });
-        try
-        {
-            while (StoppingFor < 0 || (!held.IsEmpty && StoppingFor < options.Drain.TotalMilliseconds)) await PollAsync(ended.Token);
-            // Closing releases the jobs that are left. An exclusive one must end with the process first.
-            await TellAsync(held.Values.Any(one => one.Exclusive) ? "stopped" : "close");
+            await TellAsync("stopped");
+            _ = OnOwnThread(Linger);
+            return;
         }
-        catch (FanfoldException)
+        await CloseAsync();
+    }
+
+    private static Task OnOwnThread(Action run) =>
+        Task.Factory.StartNew(run, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private static bool AddPoolThreads(int count)
+    {
+        lock (PoolSize)
         {
-            Environment.ExitCode = 1; // the host stops, and would report success
-            throw;
-        }
-        finally
-        {
-            foreach (var one in held.Values) one.Context.Stop(StopReason.Shutdown);
-            await ended.CancelAsync();
-            nodes.Dispose();
+            ThreadPool.GetMinThreads(out var threads, out var forIO);
+            return ThreadPool.SetMinThreads(threads + count, forIO);
         }
     }
 
-    // A poll is also a heartbeat.
-    private async Task PollAsync(CancellationToken ended)
+    private Dictionary<string, int> QueueWeights()
     {
-        var (sent, ttlMs) = (Now, Connection.Millis(options.Lease));
-        Polled polled;
-        try
+        var used = handlers.Values.Select(handler => handler.Queue).Distinct();
+        if (options.Queues is not [_, ..] ordered) return used.ToDictionary(queue => queue, _ => 1);
+        foreach (var queue in used.Except(ordered))
         {
-            polled = (await nodes.SendAsync("/v1/worker/poll", new
+            logger.LogWarning("The queue {Queue} has a handler, but is not served: it is not in Queues", queue);
+        }
+        return ordered.Distinct().Reverse().Index().ToDictionary(queue => queue.Item, queue => queue.Index + 1);
+    }
+
+    private void PollUntilDrained()
+    {
+        var queues = QueueWeights();
+        while (StoppingFor < 0 || (!held.IsEmpty && StoppingFor < options.Drain.TotalMilliseconds))
+        {
+            try
             {
-                session,
-                options.Namespace,
-                worker = $"{Environment.MachineName}-{Environment.ProcessId}",
-                tasks = handlers.Keys,
-                queues = handlers.Values.Select(handler => handler.Queue).Distinct().ToDictionary(queue => queue, _ => 1),
-                slots = options.WorkerCount,
-                isolate = true,
-                running = held.Keys,
-                ttlMs,
-                waitMs = StoppingFor < 0 ? Math.Min(2000, ttlMs / 6) : 100, // the lease must outlast two polls
-            }, TimeSpan.Zero, ended)).Deserialize<Polled>(Connection.Wire)!;
+                Poll(queues);
+                loggedFailure = null;
+            }
+            catch (Exception e) // one that left the worker would stop the host, and the web site with it
+            {
+                BackOff(e);
+            }
         }
-        catch (FanfoldException e) when (e.Transient)
+    }
+
+    private void BackOff(Exception failure)
+    {
+        var code = (failure as FanfoldException)?.Code ?? failure.GetType().Name;
+        var temporary = failure is FanfoldException { Transient: true } or FanfoldException { FromProxy: true };
+        if (loggedFailure?.Code != code || Now - loggedFailure?.Time >= LogIntervalMs)
         {
-            if (!outage) logger.LogWarning("Waiting for the cluster: {Reason}", e.Message);
-            outage = true;
-            await Task.Delay(100, ended);
-            return;
+            loggedFailure = (code, Now);
+            if (temporary) logger.LogWarning("Waiting for the cluster: {Reason}", failure.Message);
+            else logger.LogError(failure, "The worker gets no jobs, and keeps trying: {Reason}", failure.Message);
         }
+        Thread.Sleep(temporary ? 100 : 1000);
+    }
+
+    // A poll is also a heartbeat.
+    private void Poll(Dictionary<string, int> queues)
+    {
+        var sent = Now;
+        var polled = nodes.Send("/v1/worker/poll", new
+        {
+            session,
+            options.Namespace,
+            worker = $"{Environment.MachineName}-{Environment.ProcessId}",
+            tasks = handlers.Keys,
+            queues,
+            strict = options.Queues is [_, ..],
+            slots = options.WorkerCount,
+            isolate = true,
+            running = held.Keys,
+            ttlMs = LeaseMs,
+            waitMs = StoppingFor < 0 ? HeartbeatMs : 100,
+        }).Deserialize<Polled>(Connection.Wire)!;
+        if (polled.Session is null) throw new FanfoldException("HTTP", "the response is not from a node");
         var opened = polled.Session != session;
-        (session, outage) = (polled.Session, false);
-        Volatile.Write(ref leaseUntil, sent + ttlMs);
-        foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(opened ? StopReason.Lost : StopReason.Canceled);
-        foreach (var task in polled.Tasks)
+        if (opened && session is not null)
         {
-            var context = new JobContext(task.Job, task.Key, task.Attempt, task.Headers ?? []);
-            held[task.Lease] = new(context, task.Exclusive, task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue);
-            // Synchronous handlers on the pool's threads would starve the heartbeats.
-            _ = Task.Factory.StartNew(() => RunAsync(polled.Session, task, context, ended), ended, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            logger.LogWarning("The worker has lost its lease of {Lease}, so its jobs may run again", options.Lease);
         }
-        if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) await TellAsync("drain");
+        session = polled.Session;
+        Volatile.Write(ref leaseUntil, sent + LeaseMs);
+        var reason = opened ? StopReason.Lost : StopReason.Canceled;
+        foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(reason);
+        foreach (var task in polled.Tasks) Start(polled.Session, task);
+        if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) nodes.Send(HeartbeatPath, Heartbeat("drain"));
+    }
+
+    private void Start(string of, Assignment task)
+    {
+        var context = new JobContext(task.Job, task.Key, task.Attempt, task.Headers ?? []);
+        var running = new Running(task, context, task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue);
+        held[task.Lease] = running;
+        _ = ReportAsync(of, running);
+        _ = OnOwnThread(() => _ = RunAsync(running));
     }
 
     private void Watch()
     {
-        foreach (var (context, exclusive, deadline) in held.Values)
+        var halfway = StoppingFor > options.Drain.TotalMilliseconds / 2;
+        foreach (var (task, context, deadline) in held.Values)
         {
             if (Now >= deadline) context.Stop(StopReason.Timeout);
-            if (StoppingFor > options.Drain.TotalMilliseconds / 2) context.Stop(StopReason.Shutdown);
+            // Stopping an at-most-once job early would only make it fail.
+            if (halfway && !task.AtMostOnce) context.Stop(StopReason.Shutdown);
             // When the lease runs out, other workers may get the jobs. Only exclusive ones must stop.
-            if (exclusive && Now > Volatile.Read(ref leaseUntil)) context.Stop(StopReason.Lost);
+            if (task.Exclusive && Now > Volatile.Read(ref leaseUntil)) context.Stop(StopReason.Lost);
         }
     }
 
-    private async Task RunAsync(string of, Assignment task, JobContext context, CancellationToken ended)
+    private async Task RunAsync(Running running)
     {
-        Task ReportAsync(object report) =>
-            nodes.SendAsync("/v1/worker/report", new { session = of, options.Namespace, reports = new[] { report } }, TimeSpan.MaxValue, ended);
         try
         {
-            await ReportAsync(await AttemptAsync(task, context));
+            running.Report.TrySetResult(await AttemptAsync(running.Task, running.Context));
         }
-        catch (Exception e) when (e is not FanfoldException { Code: "STALE" }) // as for a proxy's size limit; the job would run again at once
+        catch (Exception e) // the handler's exception cannot be described
         {
-            await ReportAsync(new { task.Lease, error = new { message = "the outcome could not be reported: " + e.GetType().Name + ": " + Clip(e.Message) } });
+            running.Report.TrySetResult(Unreported(running.Task, e, permanent: false));
         }
-        finally
+    }
+
+    // A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
+    private async Task ReportAsync(string of, Running running)
+    {
+        var report = await running.Report.Task;
+        while (await PostAsync(of, report) is { } error)
         {
-            held.TryRemove(task.Lease, out _);
+            // With these statuses, a proxy may object to the size or content of this one report.
+            if (error is not FanfoldException { FromProxy: true, Status: not (400 or 403 or 406 or 413) })
+            {
+                var failure = Unreported(running.Task, error, permanent: report is Success);
+                if (await PostAsync(of, failure) is not FanfoldException { FromProxy: true }) break;
+            }
+            await Task.Delay(500);
         }
+        held.TryRemove(running.Task.Lease, out _);
+    }
+
+    // Returns the error with which the report was rejected, unless its session has ended.
+    private async Task<Exception?> PostAsync(string of, object report)
+    {
+        try
+        {
+            var request = new { session = of, options.Namespace, reports = new[] { report } };
+            await nodes.SendAsync("/v1/worker/report", request, TimeSpan.MaxValue, ended.Token);
+            return null;
+        }
+        catch (Exception e)
+        {
+            return ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e;
+        }
+    }
+
+    private static object Unreported(Assignment task, Exception why, bool permanent)
+    {
+        var message = $"the outcome could not be reported: {why.GetType().Name}: {Clip(why.Message)}";
+        return new { task.Lease, error = new { message, permanent } };
     }
 
     private async Task<object> AttemptAsync(Assignment task, JobContext context)
@@ -400,9 +772,9 @@ internal sealed class Worker(FanfoldOptions options, IEnumerable<Handler> regist
         try
         {
             await using var scope = scopes.CreateAsyncScope();
-            var result = await handlers[task.Task].Run(scope.ServiceProvider, task.Input, context);
+            var result = await handlers[task.Task].Run(scope.ServiceProvider, values, task.Input, context);
             if (result.Length > 64 << 20) throw new JobException("the result exceeds 64 MiB") { Permanent = true };
-            return new { task.Lease, result = JsonSerializer.Deserialize<JsonElement>(result, Connection.Wire) };
+            return new Success(task.Lease, Connection.Decode(result));
         }
         catch (Exception e) when (context.Stopped is not (StopReason.None or StopReason.Timeout) && e is not JobException)
         {
@@ -426,13 +798,54 @@ internal sealed class Worker(FanfoldOptions options, IEnumerable<Handler> regist
 
     private static string Clip(string text) => text[..Math.Min(text.Length, 16_000)];
 
+    private void BeginShutdown()
+    {
+        if (Interlocked.CompareExchange(ref stoppingSince, Now, long.MaxValue) == long.MaxValue) _ = TellAsync("drain");
+    }
+
+    private async Task ReleaseUnfinishedAsync()
+    {
+        foreach (var one in held.Values)
+        {
+            one.Context.Stop(StopReason.Shutdown);
+            if (!one.KeepsLease) one.Report.TrySetResult(new { one.Task.Lease, release = true });
+        }
+        var deadline = Now + LeaveTimeout.TotalMilliseconds;
+        while (held.Values.Any(one => !one.KeepsLease) && Now < deadline) await Task.Delay(20);
+    }
+
+    // Keeps the remaining leases until their handlers or the process end. It does not poll, because
+    // a poll could open another session and take new jobs.
+    private void Linger()
+    {
+        while (!held.IsEmpty)
+        {
+            Thread.Sleep(HeartbeatMs);
+            try
+            {
+                nodes.Send(HeartbeatPath, Heartbeat("stopped"));
+            }
+            catch (FanfoldException) { } // the next one may pass
+        }
+        _ = CloseAsync();
+    }
+
+    private async Task CloseAsync()
+    {
+        await TellAsync("close");
+        await ended.CancelAsync();
+        nodes.Dispose();
+    }
+
+    private Dictionary<string, object?> Heartbeat(string flag) =>
+        new() { ["session"] = session, ["namespace"] = options.Namespace, [flag] = true };
+
     private async Task TellAsync(string flag)
     {
         if (session is null) return;
         try
         {
-            var request = new Dictionary<string, object> { ["session"] = session, ["namespace"] = options.Namespace, [flag] = true };
-            await nodes.SendAsync("/v1/worker/heartbeat", request, TimeSpan.FromSeconds(2), default);
+            await nodes.SendAsync(HeartbeatPath, Heartbeat(flag), LeaveTimeout, default);
         }
         catch (FanfoldException) { } // the session then expires
     }

@@ -6,7 +6,9 @@ var builder = Host.CreateEmptyApplicationBuilder(null);
 builder.Logging.AddConsole(console => console.LogToStandardErrorThreshold = LogLevel.Trace);
 builder.Services.AddFanfold(options =>
 {
-    (options.Namespace, options.WorkerCount, options.Timeout) = (Actor.Setting("NAMESPACE"), 4, TimeSpan.FromMinutes(1));
+    options.Namespace = Actor.Setting("NAMESPACE");
+    options.WorkerCount = int.Parse(Actor.Setting("SLOTS"));
+    options.Timeout = TimeSpan.FromMinutes(1);
     options.Lease = TimeSpan.FromMilliseconds(int.Parse(Actor.Setting("LEASE_MS")));
     options.Drain = TimeSpan.FromMilliseconds(int.Parse(Actor.Setting("DRAIN_MS")));
 })
@@ -15,7 +17,13 @@ builder.Services.AddFanfold(options =>
 using var host = builder.Build();
 if (args[^1] == "worker")
 {
+    host.Services.GetRequiredService<ILoggerFactory>().AddProvider(new ExitOnRejection());
     await host.RunAsync();
+    if (Actor.Setting("LINGER") is not null)
+    {
+        File.AppendAllText(Path.Combine(Actor.Setting("DIR"), "worker"), "stopped\n");
+        await Task.Delay(Timeout.Infinite);
+    }
     return;
 }
 var client = host.Services.GetRequiredService<FanfoldClient>();
@@ -51,6 +59,20 @@ internal sealed record Request(string Op, string Id, string Task, string? Key, J
 
 internal sealed record Act(string Id, string Do, int N, string Text);
 
+// A rejected worker only logs an error. Whether that ends the process is the application's choice.
+internal sealed class ExitOnRejection : ILoggerProvider, ILogger
+{
+    public ILogger CreateLogger(string category) => this;
+    public IDisposable? BeginScope<T>(T state) where T : notnull => null;
+    public bool IsEnabled(LogLevel level) => level == LogLevel.Error;
+    public void Dispose() { }
+
+    public void Log<T>(LogLevel level, EventId id, T state, Exception? error, Func<T, Exception?, string> format)
+    {
+        if (IsEnabled(level) && error is FanfoldException) Environment.Exit(1);
+    }
+}
+
 internal sealed class UnprintableException : Exception
 {
     public override string Message => throw new NotSupportedException();
@@ -77,6 +99,12 @@ internal sealed class Actor(FanfoldClient client)
         var file = Path.Combine(Setting("DIR"), act.Id);
         lock (Events) File.AppendAllText(file, "start\n");
         if (act.Do == "block") Thread.Sleep(act.N);
+        if (act.Do == "occupy")
+        {
+            while (!File.Exists(Path.Combine(Setting("DIR"), "occupy.go"))) await Task.Delay(20);
+            lock (Events) File.AppendAllText(file, "blocked\n");
+            while (!File.Exists(file + ".go")) Thread.Sleep(20);
+        }
         while (act.Do is "hold" or "ignore" && !File.Exists(file + ".go"))
         {
             if (act.Do == "hold" && context.Cancellation.IsCancellationRequested)

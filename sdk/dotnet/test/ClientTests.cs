@@ -1,0 +1,92 @@
+using Fanfold;
+
+// The rows of the Hangfire guide.
+internal static class ClientTests
+{
+    public static async Task AtMostOnceOverridesAttemptsAlsoInASchedule(App app)
+    {
+        var runs = 0;
+        var type = new JobType<int>("charge", Attempts: 2) { AtMostOnce = true };
+        app.Handle<int, int>(type, _ => throw new IOException($"run {++runs}"));
+        await app.StartAsync();
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(type, 0)));
+        await app.Jobs.AddOrUpdateRecurringAsync("rent", type, 0, "@yearly");
+        var triggered = await app.OnSchedule("TriggerSchedule", "rent");
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<int>(triggered.GetProperty("id").GetString()!));
+        Check.Equal(2, runs);
+    }
+
+    public static async Task EveryOverlapPolicyReachesTheSchedule(App app)
+    {
+        List<string?> stored = [];
+        foreach (var overlap in Enum.GetValues<ScheduleOverlap>())
+        {
+            await app.Jobs.AddOrUpdateRecurringAsync("rent", new JobType<int>("t"), 0, "@yearly", overlap: overlap);
+            var status = (await app.OnSchedule("GetSchedule", "rent")).GetProperty("schedule");
+            stored.Add(status.GetProperty("schedule").GetProperty("overlap").GetString());
+        }
+        Check.Equal(["SKIP", "ALLOW", "QUEUE_ONE", "CANCEL_OLD"], stored);
+    }
+
+    public static async Task CronNeverRunsOnlyWhenTriggered(App app)
+    {
+        var type = app.Handle(new JobType<int>("echo"), n => n);
+        await app.StartAsync();
+        foreach (var cron in new[] { "0 0 31 2 *", "@yearly", "0 0 31 2 *" })
+        {
+            await app.Jobs.AddOrUpdateRecurringAsync("manual", type, 7, cron);
+            var status = (await app.OnSchedule("GetSchedule", "manual")).GetProperty("schedule");
+            Check.Equal(cron == "@yearly", status.TryGetProperty("nextTickMs", out _));
+        }
+        var triggered = await app.OnSchedule("TriggerSchedule", "manual");
+        Check.Equal(7, await app.Jobs.ResultAsync<int>(triggered.GetProperty("id").GetString()!));
+    }
+
+    public static async Task CronThatDiffersFromHangfireWarnsOrIsRejected(App app)
+    {
+        Task Add(string name, string cron) => app.Jobs.AddOrUpdateRecurringAsync(name, new JobType<int>("t"), 0, cron);
+        foreach (var cron in new[] { "0 0 13 * ?", "0 0 0 * 1 5" }) await Add("same", cron);
+        Check.Equal([], app.Logged.ToArray());
+        await Add("friday", "0 0 13 * 5");
+        Check.Equal(1, app.Logged.Count(line => line.Contains("friday runs when either")));
+        foreach (var cron in new[] { "0 0 L * *", "0 0 3W * *", "0 0 * * 6#3", "0 22-1 * * *", "@every_minute" })
+        {
+            await Check.Fails("INVALID", Add("other", cron));
+        }
+        await Check.Fails("INVALID", Add("tenant:7", "@yearly"));
+    }
+
+    public static async Task RequeueHasAMethodForEachState(App app)
+    {
+        var runs = 0;
+        var type = new JobType<int>("flaky", Attempts: 2);
+        app.Handle(type, _ => ++runs < 3 ? throw new IOException() : runs);
+        await app.StartAsync();
+        var id = await app.Jobs.EnqueueAsync(type, 0, TimeSpan.FromDays(1));
+        await Check.Fails("NOT_ENDED", app.OnJob("RetryJob", id));
+        await app.OnJob("StartJob", id);
+        while (!(await app.OnJob("RetryNow", id)).TryGetProperty("tasks", out _)) await Task.Delay(20);
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<int>(id));
+        await app.OnJob("RetryJob", id);
+        Check.Equal(3, await app.Jobs.ResultAsync<int>(id));
+        await Check.Fails("CONFLICT", app.OnJob("RetryJob", id));
+        await app.Jobs.CancelAsync(id);
+        Check.Equal(1, app.Logged.Count(line => line.Contains("has no effect")));
+    }
+
+    public static async Task TwoContinuationsAreCreatedOnceEach(App app)
+    {
+        List<string> ids = [];
+        var parent = app.Handle<int, int>(new("parent", Attempts: 1), async (_, job) =>
+        {
+            ids.Add(await app.Jobs.EnqueueAsync(new JobType<int>("mail"), 0, key: job.Key + "/mail"));
+            ids.Add(await app.Jobs.EnqueueAsync(new JobType<int>("ship"), 0, key: job.Key + "/ship"));
+            return ids.Count == 2 ? throw new IOException() : ids.Distinct().Count();
+        });
+        await app.StartAsync();
+        var id = await app.Jobs.EnqueueAsync(parent, 0);
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<int>(id));
+        await app.OnJob("RetryJob", id);
+        Check.Equal(2, await app.Jobs.ResultAsync<int>(id));
+    }
+}

@@ -1,0 +1,114 @@
+using System.Collections.Immutable;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+using Fanfold;
+
+internal static class ValueTests
+{
+    private sealed record Mail(string Subject)
+    {
+        public List<string> To { get; } = [];
+        public List<string> Copies { get; } = ["archive"];
+        public List<string> Tags { get; set; } = ["new"];
+        public ISet<int> Flags { get; } = new HashSet<int> { 1 };
+        public Dictionary<string, Mail> Replies { get; } = [];
+        public List<string> Everyone => [.. To, .. Copies];
+        public IList<string> Recipients => To;
+        public (int, string) Pair { get; set; } = (1, "a");
+        public DateTime Date { get; set; } = DateTime.Now;
+        public byte[] Body { get; set; } = [1, 2];
+        public ImmutableArray<decimal> Prices { get; set; } = [1.10m];
+        public JsonNode Extra { get; set; } = new JsonObject { ["a"] = 1 };
+        [JsonIgnore]
+        public Guid Local { get; } = Guid.NewGuid();
+    }
+
+    private record Animal(string Name);
+    private sealed record Dog(string Name, int Tricks) : Animal(Name);
+
+    private sealed class Order
+    {
+        private readonly List<int> lines = [];
+
+        public int Total { get; private set; }
+        public IReadOnlyList<int> Lines => lines;
+        public List<Animal> Pets { get; set; } = [];
+        public Dictionary<string, object> Notes { get; set; } = [];
+        public Order? Parent { get; set; }
+
+        public void Add(int price)
+        {
+            lines.Add(price);
+            Total += price;
+        }
+    }
+
+    private sealed record Computed(int Number)
+    {
+        public List<IComparable> Keys => [Number];
+    }
+
+    private static IEnumerable<string> Losses(App app) =>
+        app.Logged.Where(line => line.Contains("does not survive")).Select(line => line.Split(' ')[0]).Order();
+
+    public static async Task GetOnlyCollectionsArriveOnceAndWithoutWarnings(App app)
+    {
+        var echo = app.Handle(new JobType<Mail>("echo"), mail => mail);
+        await app.StartAsync();
+        var sent = new Mail("hi") { To = { "a", "b" }, Copies = { "c" }, Replies = { ["a"] = new("re") } };
+        sent.Replies["a"].To.Add("d");
+        sent.Flags.Clear();
+        Check.Equal(sent, await app.Jobs.ResultAsync<Mail>(await app.Jobs.EnqueueAsync(echo, sent)));
+        Check.Equal([], Losses(app));
+    }
+
+    public static async Task EachLossWarnsOnce(App app)
+    {
+        var order = new Order { Pets = { new Dog("Rex", 2) }, Notes = { ["count"] = 1 } };
+        order.Add(5);
+        for (var i = 0; i < 2; i++) await app.Jobs.EnqueueAsync(new JobType<Order>("order"), order);
+        await app.Jobs.AddOrUpdateRecurringAsync("walk", new JobType<Animal>("walk"), new Dog("Rex", 2), "@yearly");
+        await app.Jobs.EnqueueAsync(new JobType<IComparable>("rank"), 1);
+        Check.Equal(
+            ["Animal", "IComparable", "Order.Lines", "Order.Notes[]", "Order.Pets[]", "Order.Total"], Losses(app));
+    }
+
+    public static async Task ARenamedPropertyWarnsAtTheWorker(App app)
+    {
+        app.Handle(new JobType<Mail>("count"), mail => mail.To.Count);
+        await app.StartAsync();
+        var old = JsonElement.Parse("""{"title": "hi", "to": ["a"]}""");
+        var id = await app.Jobs.EnqueueAsync(new JobType<JsonElement>("count"), old);
+        Check.Equal(1, await app.Jobs.ResultAsync<int>(id));
+        Check.Equal(1, app.Logged.Count(line => line.Contains("title is dropped")));
+    }
+
+    public static async Task ACollectionThatCannotBeFilledFailsNoJob(App app)
+    {
+        var type = app.Handle(new JobType<Computed>("number", Attempts: 1), input => input.Number);
+        await app.StartAsync();
+        Check.Equal(7, await app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(type, new Computed(7))));
+    }
+
+    public static async Task ALazySequenceRunsOnce(App app)
+    {
+        var calls = 0;
+        await app.Jobs.EnqueueAsync(new JobType<IEnumerable<int>>("sum"), Enumerable.Range(0, 3).Select(_ => ++calls));
+        Check.Equal(3, calls);
+    }
+
+    public static async Task ACyclicResultDoesNotRepeatTheWork(App app)
+    {
+        var order = new Order();
+        order.Parent = order;
+        var charge = app.Handle(new JobType<int>("charge", Attempts: 2), price =>
+        {
+            order.Add(price);
+            return order;
+        });
+        await app.StartAsync();
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<object>(await app.Jobs.EnqueueAsync(charge, 5)));
+        Check.Equal(5, order.Total);
+    }
+}

@@ -1,0 +1,105 @@
+using System.Collections.Concurrent;
+using Fanfold;
+
+internal static class WorkerTests
+{
+    public static async Task OnlyTheListedQueuesAreServedAndInOrder(App app)
+    {
+        app.Options.WorkerCount = 1;
+        app.Options.Queues = ["urgent", "default"];
+        var order = new ConcurrentQueue<string>();
+        var types = new[] { "other", "default", "urgent" }.Select(queue => new JobType<int>(queue, queue)).ToList();
+        foreach (var type in types)
+        {
+            app.Handle(type, n =>
+            {
+                order.Enqueue(type.Queue);
+                return n;
+            });
+        }
+        foreach (var type in types.SelectMany(type => Enumerable.Repeat(type, 5))) await app.Jobs.EnqueueAsync(type, 0);
+        await app.StartAsync();
+        await Check.Eventually(() => order.Count >= 10);
+        Check.Equal("uuuuuddddd", string.Concat(order.Select(queue => queue[0])));
+        Check.Equal(1, app.Logged.Count(line => line.Contains("other has a handler")));
+    }
+
+    public static async Task ARejectedWorkerLeavesItsHostRunningAndRecovers(App app)
+    {
+        var type = app.Handle(new JobType<int>("echo"), n => n);
+        app.Options.Lease = TimeSpan.FromDays(1);
+        await app.StartAsync();
+        await Check.Eventually(() => app.Logged.Any(line => line.Contains("keeps trying")));
+        app.Options.Lease = TimeSpan.FromSeconds(15);
+        Check.Equal(7, await app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(type, 7)));
+        Check.Equal(false, app.Lifetime.ApplicationStopping.IsCancellationRequested);
+        Check.Equal(0, Environment.ExitCode);
+    }
+
+    public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
+    {
+        List<int> runs = [];
+        var outage = 4; // reports, with a status that could also be about their content
+        using var node = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        node.BaseAddress = new("http://" + app.Options.Address);
+        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
+        builder.Logging.ClearProviders();
+        await using var proxy = builder.Build();
+        proxy.Map("{**path}", async (HttpRequest request, string path) =>
+        {
+            const string Json = "application/json";
+            var body = await new StreamReader(request.Body).ReadToEndAsync();
+            if (body.Length > 9000) return Results.Text("[]", Json, null, 413);
+            if (path.EndsWith("report") && runs.Count == 2 && outage-- > 0) return Results.StatusCode(403);
+            using var response = request.Method == "GET"
+                ? await node.GetAsync(path + request.QueryString)
+                : await node.PostAsync(path, new StringContent(body, null, Json));
+            return Results.Text(await response.Content.ReadAsStringAsync(), Json, null, (int)response.StatusCode);
+        });
+        await proxy.StartAsync();
+        app.Options.Address = proxy.Urls.Single();
+        var type = app.Handle(new JobType<int>("text", Attempts: 2), length =>
+        {
+            runs.Add(length);
+            return new string('x', length);
+        });
+        await app.StartAsync();
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
+        Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
+        Check.Equal([9000, 1], runs);
+    }
+
+    // The host stops its services only later, when the web server has finished its requests.
+    public static async Task TheDrainStartsWithApplicationStopping(App app)
+    {
+        app.Options.Drain = TimeSpan.FromSeconds(2);
+        var stopped = new TaskCompletionSource<StopReason>();
+        var type = app.Handle(new JobType<int>("wait"), async (_, job) =>
+        {
+            app.Lifetime.StopApplication();
+            await Check.Eventually(() => job.Cancellation.IsCancellationRequested);
+            return stopped.TrySetResult(job.Stopped);
+        });
+        await app.StartAsync();
+        await app.Jobs.EnqueueAsync(type, 0);
+        Check.Equal(StopReason.Shutdown, await stopped.Task);
+    }
+
+    // One handler can block more threads than any minimum provides.
+    public static async Task AnExhaustedThreadPoolCostsNoLease(App app)
+    {
+        app.Options.Lease = TimeSpan.FromSeconds(5);
+        var type = app.Handle(new JobType<int>("spread") { AtMostOnce = true }, count =>
+        {
+            var end = DateTime.UtcNow + (2 * app.Options.Lease);
+            void Block()
+            {
+                while (DateTime.UtcNow < end) Thread.Sleep(200);
+            }
+            Task.WaitAll(Enumerable.Range(0, count).Select(_ => Task.Run(Block)));
+            return count;
+        });
+        await app.StartAsync();
+        Check.Equal(500, await app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(type, 500)));
+    }
+}
