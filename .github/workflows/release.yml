@@ -23,6 +23,9 @@ jobs:
           fetch-depth: 0 # Go takes the version from the tag
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - uses: actions/setup-dotnet@v5
+        with:
+          dotnet-version: "10.0.x"
       - name: Build
         run: docs/deploy/release.sh dist
       - name: Install each package and run the demo

@@ -11,6 +11,7 @@ func TestVersion_TheSDKsAndTheReleaseNotesAgree(t *testing.T) {
 	for file, line := range map[string]string{
 		"../../sdk/python/pyproject.toml":   `version = "` + number + `"`,
 		"../../sdk/ruby/fanfold.gemspec":    `  spec.version = "` + number + `"`,
+		"../../sdk/dotnet/Fanfold.csproj":   "    <Version>" + number + "</Version>",
 		"../../sdk/typescript/package.json": `  "version": "` + number + `",`,
 		"../../docs/release-notes.md":       "## " + number,
 	} {

@@ -21,7 +21,8 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if !*release && !testrun.Nightly() || runtime.GOOS != "linux" {
 		t.Skip("builds the program three times, for Linux: pass -release")
 	}
-	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm"} {
+	tools := []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm", "gem", "dotnet", "zip", "unzip"}
+	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)
 		}
@@ -60,6 +61,9 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if !strings.Contains(number, "-") { // Python spells a prerelease differently
 		one("fanfold-" + number + "-py3-none-any.whl")
 	}
+	withoutCommit, _, _ := strings.Cut(number, "+") // .ci/install-sdks installs and runs these two
+	one("fanfold-" + strings.ReplaceAll(withoutCommit, "-", ".") + ".gem")
+	one("Fanfold." + withoutCommit + ".nupkg")
 
 	run("npm", "install", "--offline", "--no-audit", "--no-fund", "--prefix", ".", one("fanfold-*.tgz"))
 	if got := run("node", "-p", `require("fanfold").newId(); require("fanfold/package.json").version`); got != number+"\n" {

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Builds release archives, Debian packages, the Python wheel, the npm package and checksums from the current commit.
+# Builds release archives, Debian packages, the packages of the SDKs and checksums from the current commit.
 #
 #   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
 # The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit.
 # One commit gives the same bytes every time. PLATFORMS chooses systems, and RELEASE_GO=local the installed Go.
-# Needs Go, Python 3.10, Node.js 20 with npm, tar, zip for Windows, and dpkg-deb for the packages.
+# Needs Go, Python 3.10, Node.js 20 with npm, Ruby 3.1, .NET 10, tar, zip, unzip and dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+
+for program in gem dotnet zip unzip; do # before the builds, which take minutes
+	command -v "$program" >/dev/null || { echo "a release needs the program $program" >&2 && exit 1; }
+done
 
 out="$(mkdir -p "${1:-dist}" && cd "${1:-dist}" && pwd)"
 work="$(mktemp -d)"
@@ -77,6 +81,8 @@ wheel() { # prints the file's name
 made=()
 made[0]="$(wheel)"
 made[1]="$(sdk/typescript/pack "$out" "$version")"
+made[2]="$(sdk/ruby/pack "$out" "$version")"
+made[3]="$(sdk/dotnet/pack "$out" "$version")"
 for platform in $platforms; do
 	system="${platform%/*}" architecture="${platform#*/}"
 	name="fanfold-$version-$system-$architecture"
