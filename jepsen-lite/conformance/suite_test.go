@@ -76,7 +76,7 @@ func builtInDrivers(t *testing.T) []driver {
 	must(t, err)
 	python := func(pool string) []string { return []string{"python3", absolute(t, "drivers/driver.py"), pool} }
 	plain := []feature{client, namespaces, errorOptions, progress, blocking, embedding, mutualTLS, errorCallbacks, stopReasons}
-	thin := []feature{progress, embedding, errorCallbacks, stopReasons} // their workers use /v1/
+	thin := []feature{progress, errorCallbacks, stopReasons} // their workers use /v1/
 	return []driver{
 		{name: "go", command: []string{self, goDriverArgument}, lacks: []feature{errorCallbacks, routeRetries}},
 		{name: "python", command: python("processes")},
