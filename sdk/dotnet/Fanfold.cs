@@ -116,7 +116,7 @@ public static class FanfoldServices
         this IServiceCollection services, JobType<TInput> type, Func<TService, TInput, JobContext, Task<TResult>> run) where TService : class
     {
         services.TryAddScoped<TService>();
-        async Task<byte[]> RunAsync(IServiceProvider scope, Values values, JsonElement input, JobContext context)
+        async Task<byte[]> RunAsync(IServiceProvider scope, ValueCodec values, JsonElement input, JobContext context)
         {
             var result = await run(scope.GetRequiredService<TService>(), values.Read<TInput>(input)!, context);
             try
@@ -146,8 +146,8 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
 {
     private const string Never = "0 0 31 2 *"; // Hangfire's Cron.Never()
     private readonly Connection nodes = new(options, options.Token ?? options.WorkerToken);
-    private readonly Warnings warnings = new(logger);
-    private readonly Values values = new(options, new Warnings(logger));
+    private readonly WarningLog warnings = new(logger);
+    private readonly ValueCodec values = new(options, new WarningLog(logger));
 
     /// <summary>Returns the job's ID once it is durable. For a day, the same key returns the same job.</summary>
     public async Task<string> EnqueueAsync<T>(JobType<T> type, T input, TimeSpan delay = default, string? key = null, CancellationToken cancel = default)
@@ -246,7 +246,7 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
 }
 
 // Logs what would otherwise be repeated for every job.
-internal sealed class Warnings(ILogger? logger)
+internal sealed class WarningLog(ILogger? logger)
 {
     private const int MaxMessages = 1000;
     private readonly ConcurrentDictionary<string, bool> logged = new();
@@ -259,7 +259,7 @@ internal sealed class Warnings(ILogger? logger)
 
 // Converts inputs and results, and warns of what System.Text.Json would lose in silence. A warning
 // names types and members, but no values.
-internal sealed class Values(FanfoldOptions options, Warnings warnings)
+internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
 {
     private const int MaxCompared = 1000; // members and items of one value
     private readonly Lazy<JsonSerializerOptions> filling = new(() => WithFilling(options.Json));
@@ -390,7 +390,7 @@ internal sealed class Values(FanfoldOptions options, Warnings warnings)
         {
             if (member is not { Get: { } get, Set: null, IsExtensionData: false }) continue;
             if (member.PropertyType.IsArray || ItemType(member.PropertyType) is not { } item) continue;
-            var fill = typeof(Values).GetMethod(nameof(Fill), BindingFlags.NonPublic | BindingFlags.Static)!
+            var fill = typeof(ValueCodec).GetMethod(nameof(Fill), BindingFlags.NonPublic | BindingFlags.Static)!
                 .MakeGenericMethod(item)
                 .CreateDelegate<Action<object?, object?, JsonSerializerOptions>>();
             member.Set = (owner, items) => fill(get(owner), items, contract.Options);
@@ -548,7 +548,7 @@ internal sealed class Connection : IDisposable
 }
 
 internal sealed record Handler(
-    string Name, string Queue, Func<IServiceProvider, Values, JsonElement, JobContext, Task<byte[]>> Run);
+    string Name, string Queue, Func<IServiceProvider, ValueCodec, JsonElement, JobContext, Task<byte[]>> Run);
 
 // Runs only the registered handlers: nothing in a job names a type or a method.
 //
@@ -578,7 +578,7 @@ internal sealed class Worker(
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
     private readonly Connection nodes = new(options, options.WorkerToken ?? options.Token);
-    private readonly Values values = new(options, new Warnings(logger));
+    private readonly ValueCodec values = new(options, new WarningLog(logger));
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
