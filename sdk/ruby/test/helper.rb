@@ -29,8 +29,8 @@ class FanfoldTest < Minitest::Test
     pid = spawn("fanfold-worker", *flags, **options)
     yield pid
   ensure
-    Process.kill("TERM", pid)
-    assert_predicate Process.wait2(pid).last, :success?
+    %w[CONT TERM].each { |signal| Process.kill(signal, pid) }
+    assert_predicate Timeout.timeout(90) { Process.wait2(pid).last }, :success?
   end
 
   # Runs a worker until the block holds.

@@ -40,12 +40,9 @@ class WorkerTest < FanfoldTest
       eventually { File.read("worker.log").include?("jobs.rb") }
       Process.kill("TSTP", pid)
       eventually { notes.size == 2 && sessions("import").all? { |one| one["draining"] } }
-      with_process(*flags) do |successor|
-        client.call("StartJob", id: notes.last.split.last)
-        eventually { notes.size == 3 }
-        Process.kill("TERM", successor)
-        eventually { notes.size == 4 }
-      end
+      client.call("StartJob", id: notes.last.split.last)
+      work(*flags) { notes.size == 3 }
+      assert_match "resumes as", notes[3]
       assert_nil Process.wait(pid, Process::WNOHANG | Process::WUNTRACED)
     end
     assert_equal ["from 0", "from 1"], notes.grep(/from/)
