@@ -49,6 +49,8 @@ class Dispatcher:
         self.reports_due = 0.0
         self.updates_due: float | None = None
         self.broken: Error | None = None
+        # Gets the job of each task that may run again. It must not block.
+        self.on_requeue: Callable[[str], None] = lambda job: None
         self.pool = make_pool(Events(self._finished, self._emitted, self._broke), self.lock)
         self._lane_of, self._tasks, self._kill_after = lanes, tasks, kill_after
         self._failures = FailureLog()
@@ -185,6 +187,8 @@ class Dispatcher:
             self.reports_due = due
             self.lock.notify_all()
         self.outbox.post(a.fence, a.report(outcome), a.take_log())
+        if "result" not in outcome and not outcome.get("failure", {}).get("permanent"):
+            self.on_requeue(a.message.get("job", ""))
 
     def _finished(self, a: Attempt, outcome: Outcome) -> None:
         with self.lock:

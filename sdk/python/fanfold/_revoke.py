@@ -27,12 +27,19 @@ REVOKED = "revoked without terminate"  # workers of other releases compare it, s
 
 _log = logging.getLogger("fanfold")
 _WATCH_INTERVAL = 1.0
-_CHECK_TIMEOUT = 2.0  # a failure's report waits for the check
+_SHUTDOWN_WAIT = 2.0
+_MAX_CHECKS = 10_000
 
 
 def revoke(client: Client, job_id: str, terminate: bool) -> None:
     job = client._read("GetJob", {"id": job_id})["job"]
-    if job["state"] in FINAL_STATES:
+    if terminate and job["state"] == "CANCELED" and job.get("cancelReason") == REVOKED:
+        _log.warning(
+            "terminate has no effect: job %s was revoked before. Its tasks may still be running; "
+            "only their time limit or a restart of their worker stops them",
+            job_id,
+        )
+    elif job["state"] in FINAL_STATES:
         _log.warning("revoke has no effect: job %s has finished as %s", job_id, job["state"])
     elif terminate:
         client.cancel(job_id, "revoked")
@@ -70,7 +77,7 @@ def _pause(client: Client, job_id: str) -> bool:
 
 
 def _watch(client: Client, job_id: str) -> None:
-    """Covers what no worker reports as a failure, such as a crash or a shutdown."""
+    """Covers a worker that is lost, or that cannot cancel the job."""
     while True:
         try:
             job = client._read("GetJob", {"id": job_id})["job"]
@@ -95,18 +102,43 @@ class RevokedRetries:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._forbidden = False
+        self._lock = threading.Lock()  # guards the following
+        self._jobs: dict[str, None] = {}  # to check, the latest first
+        self._thread: threading.Thread | None = None
 
-    def cancel_if_revoked(self, job_id: str) -> None:
-        """After an error the job stays paused, which also prevents the retry."""
-        if self._forbidden:
-            return
-        nodes = self._client.nodes
-        ask = {"id": job_id, "namespace": self._client.namespace}
-        try:
-            job = nodes.call("GetJob", ask, _CHECK_TIMEOUT, changes=False)["job"]
-        except Error as e:
-            self._forbidden = e.code == "FORBIDDEN"
-            return
+    def check(self, job_id: str) -> None:
+        """Cancels the job in the background, if it is revoked. Until then, its pause holds it."""
+        with self._lock:
+            if self._forbidden or len(self._jobs) >= _MAX_CHECKS:
+                return
+            self._jobs[job_id] = None
+            if self._thread is None:
+                thread = threading.Thread(target=self._run, name="fanfold-revoked", daemon=True)
+                with contextlib.suppress(RuntimeError):  # no thread is left; the next call retries
+                    thread.start()
+                    self._thread = thread
+
+    def finish(self) -> None:
+        """Gives the checks for a shutdown's released tasks a moment, and drops the rest."""
+        if thread := self._thread:
+            thread.join(_SHUTDOWN_WAIT)
+        with self._lock:
+            self._jobs.clear()
+
+    def _run(self) -> None:
+        while True:
+            with self._lock:
+                if self._forbidden or not self._jobs:
+                    self._thread = None
+                    return
+                job_id, _ = self._jobs.popitem()
+            try:
+                self._cancel_if_revoked(job_id)
+            except Exception as e:  # the job stays paused, which also prevents the retry
+                self._forbidden = isinstance(e, Error) and e.code == "FORBIDDEN"
+                _log.debug("cannot check whether job %s is revoked: %r", job_id, e)
+
+    def _cancel_if_revoked(self, job_id: str) -> None:
+        job = self._client._read("GetJob", {"id": job_id})["job"]
         if job.get("pause", {}).get("reason") == REVOKED:
-            with contextlib.suppress(Error):
-                nodes.call("CancelJob", ask | {"reason": REVOKED}, _CHECK_TIMEOUT)
+            self._client.cancel(job_id, REVOKED)

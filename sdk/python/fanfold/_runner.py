@@ -23,7 +23,6 @@ from ._numbers import exact_value_of
 from ._outcome import DIRECTIVES, RELEASE, UNSTARTED, Outcome, failure
 from ._output import flush
 from ._retry import matches
-from ._revoke import RevokedRetries
 from ._sent_by_name import complete_failure
 from ._task import Task
 from ._values import INLINE_MAX, document, value_of
@@ -56,9 +55,7 @@ _DIRECT = Caller()
 
 class Runner:
     def __init__(self, client: Client, tasks: Mapping[str, Task[Any, Any]], hooks: Hooks) -> None:
-        self.client = client._for_workers()
-        self.tasks, self.hooks = tasks, hooks
-        self._revoked = RevokedRetries(client)
+        self.client, self.tasks, self.hooks = client, tasks, hooks
         self._packages = {_package(task) for task in tasks.values()}
         self.coroutines = {name for name, t in tasks.items() if inspect.iscoroutinefunction(t.run)}
         self._job_policies = functools.lru_cache(maxsize=16)(self._read_policies)
@@ -163,8 +160,6 @@ class Runner:
             return outcome
         if context._sent_by_name and not failed["snooze"]:
             complete_failure(failed, self.tasks[context.task], context)
-        if not failed["permanent"]:
-            self._revoked.cancel_if_revoked(context.job)
         return outcome
 
     def _outcome_of(self, e: BaseException, context: Context) -> Outcome:

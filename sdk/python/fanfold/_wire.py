@@ -29,6 +29,8 @@ _SHORT_TRY, _SUSPECT_FOR = 1.0, 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
+# By status: the codes that a node may send without an ErrorInfo.
+_BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
 
 
 class Refused(Exception):
@@ -337,7 +339,7 @@ def refused(status: int, after: str, body: bytes) -> Refused:
         error = json.loads(body)
     except ValueError:
         error = None
-    if isinstance(error, dict) and isinstance(error.get("code"), str):  # a gateway may put the status there
+    if isinstance(error, dict) and _is_from_node(status, error):
         return refused_by(error)
     if status == 404:
         missing = refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first")
@@ -350,6 +352,19 @@ def refused(status: int, after: str, body: bytes) -> Refused:
     # A proxy that has lost its node may have passed the request on before.
     code = {429: "OVERLOADED", 503: "OVERLOADED", 502: "OUTCOME_UNKNOWN", 504: "OUTCOME_UNKNOWN"}.get(status, "HTTP")
     return Refused(refusal(code, f"HTTP {status}, which is no answer of a node: {body[:200]!r}", min(pause, 60.0)))
+
+
+def _is_from_node(status: int, error: dict[str, Any]) -> bool:
+    """Gateways write JSON with a `code` too, and their outage must not look like a rejection."""
+    code, details = error.get("code"), error.get("details")
+    if not isinstance(code, str):
+        return False
+    if status != 404 and status < 500:
+        return True
+    if details:
+        types = [d.get("type") for d in details if isinstance(d, dict)] if isinstance(details, list) else []
+        return "fanfold.v1.ErrorInfo" in types
+    return code in _BARE_CODES.get(status, ())
 
 
 def refused_by(error: dict[str, Any]) -> Refused:

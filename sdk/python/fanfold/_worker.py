@@ -22,6 +22,7 @@ from ._lane import Lane
 from ._output import write_by_line
 from ._pool import Events, Pool
 from ._rate_limit import set_rates
+from ._revoke import RevokedRetries
 from ._runner import Runner
 from ._session import Session
 from ._shutdown import Shutdown
@@ -84,7 +85,7 @@ class Worker:
             raise Invalid("max_tasks_per_child and max_memory_per_child need the process pool")
         self._application, client = client, client._for_workers()
         self._client, self._pool, self._exit_when_stuck = client, pool, exit_when_stuck
-        self._runner = Runner(self._application, self._tasks, hooks or Hooks())
+        self._runner = Runner(client, self._tasks, hooks or Hooks())
         self._max_tasks = count(max_tasks_per_child, 0, 1 << 62, "max_tasks_per_child")
         self._max_memory = count(max_memory_per_child, 0, 1 << 62, "max_memory_per_child")
         self._drain = millis(drain, "drain") / 1000
@@ -94,6 +95,8 @@ class Worker:
         self._work = Dispatcher(
             self._lanes, self._tasks, millis(kill_after, "kill_after") / 1000, self._make_pool
         )
+        self._revoked = RevokedRetries(self._application)
+        self._work.on_requeue = self._revoked.check
         shared = len(self._work.lanes) < len(self._lanes)
         identity = {
             "namespace": client.namespace,
@@ -161,6 +164,7 @@ class Worker:
             time.sleep(_TICK)
         period = 0.0 if work.broken or connection.error else self._drain
         Shutdown(work, self._session, connection, nodes).drain(period)
+        self._revoked.finish()
         if error := connection.error or work.broken:
             raise error
 

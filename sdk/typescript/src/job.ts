@@ -146,9 +146,13 @@ export class Job<Out = unknown> {
     const request = { id: this.id, namespace: this.#api.namespace };
     // StartJob succeeds on a job that has started, so only the status tells what the job waits for.
     const { job } = await this.#api.read<StatusJson>("GetJob", request);
+    const backsOff = job.steps?.some((step) => step.state === "RETRY" || step.retrying);
+    if (backsOff && startInMs > 0) {
+      throw new FanfoldError("CONFLICT", `job ${this.id} is in a backoff, which promote() can end but not change`);
+    }
     if (job.startsMs || startInMs > 0) {
       await this.#api.change("StartJob", { ...request, startInMs });
-    } else if (job.steps?.some((step) => step.state === "RETRY" || step.retrying)) {
+    } else if (backsOff) {
       await this.#endBackoff();
     } else {
       this.#api.notes.log("promote has no effect on a job that is neither delayed nor waiting for a retry");

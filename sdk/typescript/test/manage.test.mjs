@@ -45,6 +45,7 @@ describe("an application", { concurrency: true }, () => {
     const mapped = await ff.workflow("all", (items) => task.map(items)).add([2]);
     for (const job of [single, mapped]) {
       await until(async () => (await ask("GetJob", { id: job.id })).job.steps[0].retrying);
+      await assert.rejects(job.promote(1000), { code: "CONFLICT", message: /backoff/ });
       await job.promote();
     }
     assert.deepEqual([await single.result({ timeout: "1m" }), await mapped.result({ timeout: "1m" })], [1, [2]]);

@@ -52,7 +52,9 @@ def test_only_running_tasks_finish(mailing, eventually, monkeypatch, canvas, run
     assert (job.state, mailing.events) == (state, ["start"] * running + ["end"] * running)
 
 
-def test_a_revoked_task_does_not_restart_after_a_deploy(mailing, eventually):
+@pytest.mark.parametrize("absent", ["_watch", "RevokedRetries.check"])
+def test_a_revoked_task_does_not_restart_after_a_deploy(mailing, eventually, monkeypatch, absent):
+    monkeypatch.setattr(f"fanfold._revoke.{absent}", lambda *_: None)  # either side is enough
     with running_worker(mailing.app.worker(drain=0.1)):
         job = mailing.send.delay()
         eventually(lambda: mailing.events)
@@ -61,6 +63,13 @@ def test_a_revoked_task_does_not_restart_after_a_deploy(mailing, eventually):
     with running_worker(mailing.app.worker()), pytest.raises(JobCanceled):
         job.get(60)
     assert mailing.events == ["start"]
+
+
+def test_terminate_after_revoke_says_that_tasks_may_run(mailing, caplog):
+    job = mailing.send.delay()
+    job.revoke()
+    job.revoke(terminate=True)
+    assert "may still be running" in caplog.text
 
 
 def test_an_unknown_id_spares_no_other_job_and_a_finished_one_warns(mailing, caplog):

@@ -41,8 +41,12 @@ const connectCodes: Record<string, string> = {
   unknown: "OUTCOME_UNKNOWN",
 };
 
+function infoOf(error: ConnectError): { value: string } | undefined {
+  return error.details?.find((detail) => detail.type === "fanfold.v1.ErrorInfo");
+}
+
 function connectError(error: ConnectError): FanfoldError {
-  const info = error.details?.find((detail) => detail.type === "fanfold.v1.ErrorInfo");
+  const info = infoOf(error);
   if (info) return errorOf(ErrorInfo.decode(Buffer.from(info.value, "base64")));
   const code = String(error.code);
   return new FanfoldError(connectCodes[code] ?? code.toUpperCase(), error.message ?? code);
@@ -53,7 +57,9 @@ export function responseError(response: IncomingMessage, body: Buffer): FanfoldE
   const status = response.statusCode ?? 0;
   try {
     const error = JSON.parse(body.toString()) as ConnectError;
-    if (typeof error.code === "string" && (status < 500 || error.details)) return connectError(error);
+    // Gateways write JSON with a code too, and their outage must not look like a rejection.
+    const mayBeOutage = status === 404 || status >= 500;
+    if (typeof error.code === "string" && (!mayBeOutage || infoOf(error))) return connectError(error);
   } catch {
     // It is not a node's response.
   }
