@@ -154,7 +154,8 @@ func newProxy(w *world, node string, faults proxyFaults) *httptest.Server {
 			return
 		}
 		if faults.rejects != nil && faults.rejects(path) {
-			http.Error(out, "the proxy has no route", faults.status)
+			// A gateway's own error can look much like a node's.
+			http.Error(out, `{"code":"NO_ROUTE","message":"the proxy has no route"}`, faults.status)
 			return
 		}
 		r.URL.Path = path
