@@ -12,6 +12,7 @@ using System.Linq;
 using System.Net.Http;
 using System.Net.Security;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -66,8 +67,9 @@ public sealed class FanfoldException(string code, string message, Exception? inn
 {
     public string Code { get; } = code;
     internal bool Transient => Code is "NO_LEADER" or "NOT_LEADER" or "OUTCOME_UNKNOWN" or "OVERLOADED";
-    // No node answers a worker with these codes.
-    internal bool FromProxy => Code is "HTTP" or "NOT_FOUND";
+    // For a worker's requests: it is none of a node's rejections. A proxy's JSON can have a code too.
+    internal bool FromProxy => Status is 404 or >= 502 ||
+        (Status != 409 && Code is not ("INVALID" or "UNAUTHENTICATED" or "FORBIDDEN" or "TOO_LARGE" or "INTERNAL"));
     internal int Status { get; init; }
 }
 
@@ -266,7 +268,7 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
     private readonly Lazy<JsonSerializerOptions> strict =
         new(() => new(WithFilling(options.Json)) { UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow });
 
-    private readonly record struct Part(string Path, object? Sent, object? Arrived);
+    private readonly record struct Part(string Path, object? Sent, object? Arrived, JsonElement Json = default);
 
     internal byte[] Write<T>(T value)
     {
@@ -274,7 +276,8 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
         if (value is null or string or JsonElement || typeof(T) == typeof(object)) return json; // nothing to restore
         try
         {
-            Compare(new Part(NameOf(typeof(T)), value, ReadLeniently<T>(Connection.Decode(json))));
+            var written = Connection.Decode(json);
+            Compare(new Part(NameOf(typeof(T)), value, ReadLeniently<T>(written), written));
         }
         catch (Exception e) // the reader may have another type, or another language
         {
@@ -292,8 +295,10 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
         catch (Exception e)
         {
             var value = ReadLeniently<T>(json);
-            var member = (e as JsonException)?.Path?.Split('.')[^1] ?? "a collection";
-            Warn(NameOf(typeof(T)), $"{JsonEncodedText.Encode(member)} is dropped, as after a rename");
+            var how = e is JsonException { Path: { } path }
+                ? $"{JsonEncodedText.Encode(path.Split('.')[^1])} is dropped, as after a rename"
+                : "its get-only collections are dropped, because the items of one cannot be read";
+            Warn(NameOf(typeof(T)), how);
             return value;
         }
     }
@@ -326,12 +331,13 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
     private string? ChangeOf(Part part)
     {
         const string Differs = "it arrives with another value; a property needs a public setter or [JsonInclude]";
-        var (_, sent, arrived) = part;
+        var (_, sent, arrived, json) = part;
         if (sent is null || arrived is null) return sent == arrived ? null : Differs;
         var kind = filling.Value.GetTypeInfo(arrived.GetType()).Kind;
         if (kind is JsonTypeInfoKind.Enumerable or JsonTypeInfoKind.Dictionary)
         {
-            return ItemsOf(sent)?.Count() - ItemsOf(arrived)?.Count() is null or 0 ? null : Differs;
+            var count = json.ValueKind == JsonValueKind.Array ? json.GetArrayLength() : ItemsOf(sent)?.Count();
+            return count - (arrived as IEnumerable)?.Cast<object?>().Count() is null or 0 ? null : Differs;
         }
         if (sent.GetType() != arrived.GetType() && (kind == JsonTypeInfoKind.Object || arrived is JsonElement))
         {
@@ -342,7 +348,7 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
 
     private IEnumerable<Part> PartsOf(Part part)
     {
-        if (part is not (var path, { } sent, { } arrived)) return [];
+        if (part is not (var path, { } sent, { } arrived, var json)) return [];
         var contract = filling.Value.GetTypeInfo(arrived.GetType());
         return contract.Kind switch
         {
@@ -350,7 +356,11 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
                 from member in contract.Properties
                 where member.Get is not null && !member.IsExtensionData
                 let name = (member.AttributeProvider as MemberInfo)?.Name ?? member.Name
-                select new Part($"{path}.{name}", member.Get!(sent), member.Get(arrived)),
+                let written = member.CustomConverter is null ? Connection.Member(json, member.Name) : null
+                let inner = new Part($"{path}.{name}", member.Get!(sent), member.Get(arrived), written ?? default)
+                // A getter that reads the clock differs even from itself.
+                where inner.Sent is not (ValueType or string) || inner.Sent.Equals(member.Get!(sent))
+                select inner,
             JsonTypeInfoKind.Dictionary when sent is IDictionary before && arrived is IDictionary after =>
                 before.Keys.Cast<object>().Select(key => new Part(path + "[]", before[key], after[key])),
             JsonTypeInfoKind.Enumerable when ItemsOf(sent) is { } before && ItemsOf(arrived) is { } after =>
@@ -388,21 +398,38 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
     {
         foreach (var member in contract.Properties)
         {
-            if (member is not { Get: { } get, Set: null, IsExtensionData: false }) continue;
-            if (member.PropertyType.IsArray || ItemType(member.PropertyType) is not { } item) continue;
-            var fill = typeof(ValueCodec).GetMethod(nameof(Fill), BindingFlags.NonPublic | BindingFlags.Static)!
+            if (member is not { Get: not null, Set: null, IsExtensionData: false }) continue;
+            if (FieldOf(member) is not { FieldType: var type } field || ItemType(type) is not { } item) continue;
+            if (!type.IsInterface && type.GetConstructor([]) is null) continue; // such as a read-only view
+            var replace = typeof(ValueCodec)
+                .GetMethod(nameof(Replacement), BindingFlags.NonPublic | BindingFlags.Static)!
                 .MakeGenericMethod(item)
-                .CreateDelegate<Action<object?, object?, JsonSerializerOptions>>();
-            member.Set = (owner, items) => fill(get(owner), items, contract.Options);
+                .CreateDelegate<Func<object?, object?, JsonSerializerOptions, object?>>();
+            var json = contract.Options;
+            member.Set = (owner, items) => field.SetValue(owner, replace(field.GetValue(owner), items, json));
         }
     }
 
-    private static void Fill<T>(object? collection, object? items, JsonSerializerOptions json)
+    // It is null for a getter with a body, which may return the collection of another member.
+    private static FieldInfo? FieldOf(JsonPropertyInfo member) => member.AttributeProvider switch
     {
-        if (collection is not ICollection<T> { IsReadOnly: false } target || items is not ICollection<T> source) return;
-        if (target.Count == source.Count && SameJson(target, source, json)) return; // other threads may share it
-        target.Clear();
-        foreach (var item in source) target.Add(item);
+        PropertyInfo { GetMethod: { } getter } auto when getter.IsDefined(typeof(CompilerGeneratedAttribute)) =>
+            auto.DeclaringType?.GetField(
+                $"<{auto.Name}>k__BackingField", BindingFlags.NonPublic | BindingFlags.Instance),
+        var other => other as FieldInfo,
+    };
+
+    // It never changes the initial collection, which the application may share between objects.
+    private static object? Replacement<T>(object? initial, object? items, JsonSerializerOptions json)
+    {
+        if (initial is not ICollection<T> before || items is not ICollection<T> after) return items;
+        if (before.Count == after.Count && SameJson(before, after, json)) return initial;
+        var type = initial.GetType();
+        var comparer = type.GetProperty("Comparer");
+        if (comparer is null || type.GetConstructor([comparer.PropertyType]) is not { } create) return items;
+        var copy = (ICollection<T>)create.Invoke([comparer.GetValue(initial)]);
+        foreach (var item in after) copy.Add(item);
+        return copy;
     }
 }
 
@@ -434,6 +461,10 @@ internal sealed class Connection : IDisposable
 
     internal static JsonElement Decode(ReadOnlySpan<byte> json) => JsonSerializer.Deserialize<JsonElement>(json, Wire);
 
+    // It accepts any JSON, such as a proxy may send.
+    internal static JsonElement? Member(JsonElement of, string name) =>
+        of.ValueKind == JsonValueKind.Object && of.TryGetProperty(name, out var value) ? value : null;
+
     // Makes one try on the caller's thread, which works even if the thread pool is exhausted.
     internal JsonElement Send(string path, object request) =>
         SendAsync(path, request, TimeSpan.Zero, default, blocking: true).GetAwaiter().GetResult();
@@ -450,7 +481,7 @@ internal sealed class Connection : IDisposable
             {
                 return await TryAsync(nodes[node] + path, body, blocking, cancel);
             }
-            catch (FanfoldException e) when (e.Transient || e.Code == "HTTP")
+            catch (FanfoldException e) when (e.Transient || e.Code == "HTTP" || e.Status >= 502)
             {
                 Interlocked.CompareExchange(ref current, (node + 1) % nodes.Length, node);
                 if (!e.Transient) throw;
@@ -516,8 +547,6 @@ internal sealed class Connection : IDisposable
 
     private static FanfoldException ErrorOf(int status, JsonElement info)
     {
-        static JsonElement? Member(JsonElement of, string name) => // a proxy can send any JSON
-            of.ValueKind == JsonValueKind.Object && of.TryGetProperty(name, out var value) ? value : null;
         string Text(string name) => Member(info, name)?.ToString() ?? "";
         var details = Member(info, "details");
         if (status == 422)
@@ -529,7 +558,7 @@ internal sealed class Connection : IDisposable
         {
             info = Member(list.EnumerateArray().FirstOrDefault(), "debug") ?? info;
         }
-        if (Text("code") is [>= 'A' and <= 'Z', ..] code) return new(code, Text("message"));
+        if (Text("code") is [>= 'A' and <= 'Z', ..] code) return new(code, Text("message")) { Status = status };
         var temporary = status is 408 or 429 or 500 or > 501;
         return new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", $"HTTP {status} {Text("message")}") { Status = status };
     }
@@ -572,6 +601,7 @@ internal sealed class Worker(
     }
 
     private const string HeartbeatPath = "/v1/worker/heartbeat";
+    private const int DefaultLeaseMs = 15_000;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly Lock PoolSize = new();
@@ -587,7 +617,7 @@ internal sealed class Worker(
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
-    private long LeaseMs => Connection.Millis(options.Lease);
+    private long LeaseMs => options.Lease > TimeSpan.Zero ? Connection.Millis(options.Lease) : DefaultLeaseMs;
     private int HeartbeatMs => (int)Math.Min(2000, LeaseMs / 6); // the lease must outlast two polls
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
@@ -635,6 +665,8 @@ internal sealed class Worker(
 
     private void PollUntilDrained()
     {
+        if (options.Lease <= TimeSpan.Zero) logger.LogWarning("Lease must be positive; the default applies");
+        if (options.WorkerCount == 0) logger.LogWarning("WorkerCount must be positive; 0 does not turn the worker off");
         var queues = QueueWeights();
         while (StoppingFor < 0 || (!held.IsEmpty && StoppingFor < options.Drain.TotalMilliseconds))
         {
@@ -739,7 +771,7 @@ internal sealed class Worker(
             if (error is not FanfoldException { FromProxy: true, Status: not (400 or 403 or 406 or 413) })
             {
                 var failure = Unreported(running.Task, error, permanent: report is Success);
-                if (await PostAsync(of, failure) is not FanfoldException { FromProxy: true }) break;
+                if (await PostAsync(of, failure) is not FanfoldException) break;
             }
             await Task.Delay(500);
         }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Collections.ObjectModel;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
@@ -15,6 +16,8 @@ internal static class ValueTests
         public Dictionary<string, Mail> Replies { get; } = [];
         public List<string> Everyone => [.. To, .. Copies];
         public IList<string> Recipients => To;
+        public ReadOnlyCollection<string> View => To.AsReadOnly();
+        public ReadOnlyCollection<int> Fixed { get; } = new([1]);
         public (int, string) Pair { get; set; } = (1, "a");
         public DateTime Date { get; set; } = DateTime.Now;
         public byte[] Body { get; set; } = [1, 2];
@@ -33,6 +36,8 @@ internal static class ValueTests
 
         public int Total { get; private set; }
         public IReadOnlyList<int> Lines => lines;
+        public IEnumerable<int> Doubled => lines.Select(price => 2 * price);
+        public TimeSpan Age => DateTime.UtcNow - DateTime.UnixEpoch;
         public List<Animal> Pets { get; set; } = [];
         public Dictionary<string, object> Notes { get; set; } = [];
         public Order? Parent { get; set; }
@@ -46,7 +51,20 @@ internal static class ValueTests
 
     private sealed record Computed(int Number)
     {
-        public List<IComparable> Keys => [Number];
+        public List<IComparable> Keys { get; } = [Number];
+    }
+
+    private sealed class Notice
+    {
+        internal static readonly List<string> Admins = ["admin"];
+
+        public List<string> To => Only ?? Admins;
+        public List<string>? Only { get; set; }
+        public List<string> Copies { get; private set; } = Admins;
+        public HashSet<string> Tags { get; } = new(StringComparer.OrdinalIgnoreCase);
+        public bool Urgent => Tags.Contains("URGENT");
+
+        public void CopyTo(string name) => Copies = [name];
     }
 
     private static IEnumerable<string> Losses(App app) =>
@@ -63,6 +81,17 @@ internal static class ValueTests
         Check.Equal([], Losses(app));
     }
 
+    public static async Task FillingKeepsSharedCollectionsAndComparers(App app)
+    {
+        var echo = app.Handle(new JobType<Notice>("echo"), notice => notice);
+        await app.StartAsync();
+        var sent = new Notice { Only = ["customer"], Tags = { "urgent" } };
+        sent.CopyTo("sales");
+        Check.Equal(sent, await app.Jobs.ResultAsync<Notice>(await app.Jobs.EnqueueAsync(echo, sent)));
+        Check.Equal(["admin"], Notice.Admins);
+        Check.Equal([], Losses(app));
+    }
+
     public static async Task EachLossWarnsOnce(App app)
     {
         var order = new Order { Pets = { new Dog("Rex", 2) }, Notes = { ["count"] = 1 } };
@@ -71,7 +100,8 @@ internal static class ValueTests
         await app.Jobs.AddOrUpdateRecurringAsync("walk", new JobType<Animal>("walk"), new Dog("Rex", 2), "@yearly");
         await app.Jobs.EnqueueAsync(new JobType<IComparable>("rank"), 1);
         Check.Equal(
-            ["Animal", "IComparable", "Order.Lines", "Order.Notes[]", "Order.Pets[]", "Order.Total"], Losses(app));
+            ["Animal", "IComparable", "Order.Doubled", "Order.Lines", "Order.Notes[]", "Order.Pets[]", "Order.Total"],
+            Losses(app));
     }
 
     public static async Task ARenamedPropertyWarnsAtTheWorker(App app)

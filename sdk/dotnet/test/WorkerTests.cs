@@ -39,7 +39,8 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
-        var outage = 4; // reports, with a status that could also be about their content
+        // A 403 could be about a report's content, so the worker tries a short one after it.
+        Queue<int> outage = new([403, 403, 404, 502]);
         using var node = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         node.BaseAddress = new("http://" + app.Options.Address);
         var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
@@ -50,7 +51,10 @@ internal static class WorkerTests
             const string Json = "application/json";
             var body = await new StreamReader(request.Body).ReadToEndAsync();
             if (body.Length > 9000) return Results.Text("[]", Json, null, 413);
-            if (path.EndsWith("report") && runs.Count == 2 && outage-- > 0) return Results.StatusCode(403);
+            if (path.EndsWith("report") && runs.Count == 2 && outage.TryDequeue(out var status))
+            {
+                return Results.Text("""{"code": "NO_ROUTE"}""", Json, null, status);
+            }
             using var response = request.Method == "GET"
                 ? await node.GetAsync(path + request.QueryString)
                 : await node.PostAsync(path, new StringContent(body, null, Json));
@@ -67,6 +71,16 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
         Check.Equal([9000, 1], runs);
+    }
+
+    public static async Task ZeroOptionsWarn(App app)
+    {
+        var type = app.Handle(new JobType<int>("echo"), n => n);
+        app.Options.Lease = TimeSpan.Zero;
+        app.Options.WorkerCount = 0;
+        await app.StartAsync();
+        Check.Equal(7, await app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(type, 7)));
+        Check.Equal(2, app.Logged.Count(line => line.Contains("must be positive")));
     }
 
     // The host stops its services only later, when the web server has finished its requests.
