@@ -24,7 +24,9 @@ class OptionsTest < FanfoldTest
 
   def test_sidekiq_retry_and_at_most_once_limit_the_runs
     never = job_class("Never") { sidekiq_options retry: false }
+    base = job_class("Base") { fanfold_options attempts: 5 }
     classes = [
+      job_class("Nearer", base) { sidekiq_options retry: false },
       never,
       job_class("Inherited", never),
       job_class("Zero") { sidekiq_options retry: 0 },
@@ -33,7 +35,7 @@ class OptionsTest < FanfoldTest
       job_class("Once") { fanfold_options at_most_once: true }
     ]
     with_worker { classes.each { |one| exhaust(one.perform_later.provider_job_id) } }
-    assert_equal({ "Never" => 1, "Inherited" => 1, "Zero" => 1, "Two" => 3, "Own" => 2, "Once" => 1 }, notes.tally)
+    assert_equal %w[Nearer Never Inherited Zero Two Two Two Own Own Once], notes
     assert_equal ["Own: fanfold_options overrides sidekiq_options retry"], warnings
   end
 

@@ -20,7 +20,8 @@ class WorkerTest < FanfoldTest
 
     body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
     status = reject.call(body)
-    return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n[]") if status
+    error = status == 413 ? "[]" : '{"code":"NO_ROUTE"}'
+    return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
 
     TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
       node.write(head.sub("\r\n", "\r\nConnection: close\r\n"), body)
@@ -74,11 +75,13 @@ class WorkerTest < FanfoldTest
     use_own_namespace
     runs = []
     results = [Float::NAN, "x" * 9000, "late"]
-    outage = 4 # reports, with a status that could also be about their content
+    polls = [404, 502]
+    reports = [403, 403, 404, 502] # a 403 could be about the content, so a short report follows it
     reject = lambda do |body|
       next 413 if body.size > 9000
+      next polls.shift if body.include?("waitMs")
 
-      403 if runs.last == 2 && body.include?("reports") && (outage -= 1) >= 0
+      reports.shift if runs.last == 2 && body.include?("reports")
     end
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last] } }, via:) do

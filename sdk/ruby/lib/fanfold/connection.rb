@@ -6,8 +6,15 @@ module Fanfold
   class Connection
     NETWORK_ERRORS = [IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError,
                       Net::HTTPBadResponse, Net::ProtocolError, JSON::ParserError].freeze
-    # No node answers a worker with these codes. They come from a proxy, which may recover.
-    PROXY_CODES = %w[HTTP NOT_FOUND].freeze
+    # With these codes, or the status 409, a node rejects a worker's request.
+    REJECTIONS = %w[INVALID UNAUTHENTICATED FORBIDDEN TOO_LARGE INTERNAL].freeze
+
+    # Whether a proxy, which may recover, has answered a worker. Its JSON can have a code too.
+    def self.from_proxy?(error)
+      return false unless (status = error&.status)
+
+      status == 404 || status >= 502 || (status != 409 && !REJECTIONS.include?(error.code))
+    end
 
     def initialize(address, certificates, token)
       @certificates = certificates
@@ -55,7 +62,7 @@ module Fanfold
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]
     rescue Error => e
-      leave(node) if e.transient? || e.code == "HTTP"
+      leave(node) if e.transient? || e.code == "HTTP" || e.status.to_i >= 502
       raise
     rescue *NETWORK_ERRORS => e
       leave(node)
@@ -111,9 +118,9 @@ module Fanfold
       end
       wrapped = Array(info["details"]).grep(Hash).dig(0, "debug") # by the full API
       info = wrapped if wrapped.is_a?(Hash)
-      return Error.new(info["code"], info["message"]) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
-
       status = response.code.to_i
+      return Error.new(info["code"], info["message"], status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
+
       temporary = [408, 429, 500, 502, 503, 504].include?(status)
       Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{status}: #{text[0, 500]}", status:)
     end

@@ -7,7 +7,7 @@ module Fanfold
 
     # With JOB_FAILED, type and details are those of the task's error.
     attr_reader :code, :type, :details
-    # With HTTP, the status of a response that did not come from a node.
+    # The HTTP status with which the request was rejected, or nil.
     attr_reader :status
 
     def initialize(code, message, type: nil, details: nil, status: nil)

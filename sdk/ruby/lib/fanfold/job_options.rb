@@ -9,6 +9,7 @@ module Fanfold
     # function of them.
     def fanfold_options(**options)
       options.assert_valid_keys(:attempts, :timeout, :at_most_once, :unique)
+      @fanfold_attempts = options[:attempts] if options.key?(:attempts) # not inherited; for SidekiqOptions
       self.fanfold_settings = fanfold_settings.merge(options)
     end
 

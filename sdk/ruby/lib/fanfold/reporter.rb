@@ -30,15 +30,13 @@ module Fanfold
     # A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
     def deliver(session, batch)
       while (error = post(session, batch.map(&:last)))
-        if !from_proxy?(error) || CONTENT_STATUSES.include?(error.status)
+        if !Connection.from_proxy?(error) || CONTENT_STATUSES.include?(error.status)
           return batch.each { |one| deliver(session, [one]) } if batch.size > 1
-          return unless from_proxy?(post(session, [failure(*batch.first, error)]))
+          return unless Connection.from_proxy?(post(session, [failure(*batch.first, error)]))
         end
         sleep 0.5
       end
     end
-
-    def from_proxy?(error) = Connection::PROXY_CODES.include?(error&.code)
 
     # Replaces a report that cannot be delivered. Work that has a result is not repeated.
     def failure(attempt, report, error)

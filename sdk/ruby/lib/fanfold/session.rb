@@ -30,7 +30,7 @@ module Fanfold
       @outage = false
       response
     rescue Error => e
-      raise unless e.transient? || Connection::PROXY_CODES.include?(e.code)
+      raise unless e.transient? || Connection.from_proxy?(e)
 
       Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
       @outage = true

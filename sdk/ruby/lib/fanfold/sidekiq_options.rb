@@ -20,12 +20,19 @@ module Fanfold
         attempts = attempts_for(options["retry"])
         return settings unless attempts
 
-        own = settings[:at_most_once] ? 1 : settings[:attempts]
+        own = settings[:at_most_once] ? 1 : own_attempts(job_class, options["retry"])
         Warnings.once("#{job_class}: fanfold_options overrides sidekiq_options retry") if own && own != attempts
         own ? settings : settings.merge(attempts:)
       end
 
       private
+
+      # The nearer declaration wins, so a base class's attempts do not undo a job's retry: false.
+      def own_attempts(job_class, retries)
+        return unless job_class.respond_to?(:get_sidekiq_options) && job_class.get_sidekiq_options["retry"] == retries
+
+        job_class.instance_variable_get(:@fanfold_attempts) || own_attempts(job_class.superclass, retries)
+      end
 
       def attempts_for(retries)
         case retries
