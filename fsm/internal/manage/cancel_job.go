@@ -3,18 +3,24 @@ package manage
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// reasonLetFinish is the reason for which Python workers let the tasks of a canceled job finish, as
+// Celery's revoke does. They stop them once the job has another reason.
+const reasonLetFinish = "revoked without terminate"
+
 // CancelJob ends a job as CANCELED: none of its tasks starts any more, and the leases of running
 // ones are revoked. It implements sdk.Client.Cancel.
 //
 // Refusals: NOT_FOUND.
 //
-// If repeated, or if the job has ended: it returns the job's state and changes nothing.
+// If repeated, or if the job has ended: it returns the job's state and changes nothing, except
+// that it replaces reasonLetFinish.
 func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
@@ -23,6 +29,10 @@ func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	if !j.State.Ended() {
 		j.Reason = refusal.Truncate(c.Reason, 1024)
 		workflow.Abort(t, j, job.CauseCanceled, record.JobCanceled)
+	} else if j.Reason == reasonLetFinish && t.Since(meta.VersionTerminate) {
+		j.Reason = refusal.Truncate(c.Reason, 1024)
+		j.Dirty = true
+		t.MarkChanged(j)
 	}
 	return txn.Answer{Job: j.ID, State: j.State}
 }

@@ -124,6 +124,8 @@ const (
 	VersionBegunSteps    = Version8 // a journal remembers a step that has begun, and a hold within one has no backoff
 	VersionSignalBatches = Version8 // a write may consume buffered signals, and a wait for one signal may gain cases
 	VersionExtraSlots    = Version8 // SetPrefetch.slots
+
+	VersionTerminate = Version8 // a second cancellation replaces the reason that lets running tasks finish
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -17,6 +17,12 @@ def fence_of(f: dict[str, Any]) -> Fence:
     return int(f.get("index", 0)), int(f.get("pos", 0))
 
 
+def place_of(assignment: dict[str, Any]) -> dict[str, Any]:
+    """The fields with which a request names an assignment's task."""
+    task = assignment["task"]
+    return {"job": assignment["job"], "step": task.get("step", 0), "shard": task.get("shard", 0)}
+
+
 class Attempt:
     """The worker's lock guards it."""
 
@@ -27,6 +33,7 @@ class Attempt:
         self.may_overlap: bool = message.get("mayOverlap", False)  # with a later attempt
         self.at_most_once: bool = message.get("atMostOnce", False)
         self.kept = False  # it has outlasted the shutdown, and still has its lease
+        self.spared = False  # its job is revoked, but it may finish
         self.stop = StopSignal()
         self.received = now
         self.started: float | None = None  # None while it waits for a slot

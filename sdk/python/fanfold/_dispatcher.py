@@ -51,6 +51,8 @@ class Dispatcher:
         self.broken: Error | None = None
         # Gets the job of each task that may run again. It must not block.
         self.on_requeue: Callable[[str], None] = lambda job: None
+        # Gets each attempt that may finish although its job is revoked. It must not block.
+        self.on_spared: Callable[[Attempt], None] = lambda attempt: None
         self.pool = make_pool(Events(self._finished, self._emitted, self._broke), self.lock)
         self._lane_of, self._tasks, self._kill_after = lanes, tasks, kill_after
         self._failures = FailureLog()
@@ -73,6 +75,9 @@ class Dispatcher:
         if a and (a.started is None or not let_finish):
             a.gone |= cause == "lost"
             self.stop(a, cause)
+        elif a and not a.spared:
+            a.spared = True
+            self.on_spared(a)
 
     def stop(self, a: Attempt, cause: str, interrupt: bool = True) -> None:
         if a.started is None:

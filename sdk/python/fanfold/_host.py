@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from ._attempt import place_of
 from ._client import Client
 from ._context import CALL_HEADER, Context, StopSignal
 from ._errors import Error, OverBudget, Unavailable
@@ -130,13 +131,7 @@ class _ClusterHost:
         return next((base64.b64decode(s["data"]) for s in saved if not s.get("slot")), None)
 
     def _call(self, method: str, **fields: Any) -> None:
-        task = self._message["task"]
-        place = {
-            "job": self._message["job"],
-            "step": task.get("step", 0),
-            "shard": task.get("shard", 0),
-        }
-        request = {"session": self._session, **place, **fields}
+        request = {"session": self._session, **place_of(self._message), **fields}
         try:
             self._persist(lambda: self._client.call(method, request))
         except Error as e:

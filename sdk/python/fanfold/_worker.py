@@ -28,6 +28,7 @@ from ._session import Session
 from ._shutdown import Shutdown
 from ._signals import handling
 from ._task import HasTask, Task, as_task, step_options
+from ._terminate import watch_for_terminate
 from ._threads import ThreadPool
 from ._values import Span, count, document, millis, name
 
@@ -97,6 +98,7 @@ class Worker:
         )
         self._revoked = RevokedRetries(self._application)
         self._work.on_requeue = self._revoked.check
+        self._work.on_spared = lambda attempt: watch_for_terminate(client, self._work, attempt)
         shared = len(self._work.lanes) < len(self._lanes)
         identity = {
             "namespace": client.namespace,

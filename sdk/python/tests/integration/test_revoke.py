@@ -65,11 +65,20 @@ def test_a_revoked_task_does_not_restart_after_a_deploy(mailing, eventually, mon
     assert mailing.events == ["start"]
 
 
-def test_terminate_after_revoke_says_that_tasks_may_run(mailing, caplog):
-    job = mailing.send.delay()
-    job.revoke()
-    job.revoke(terminate=True)
-    assert "may still be running" in caplog.text
+@pytest.mark.parametrize("stop", [lambda job: job.revoke(terminate=True), lambda job: job.cancel()])
+def test_a_spared_task_can_still_be_stopped(mailing, eventually, monkeypatch, caplog, stop):
+    monkeypatch.setattr("fanfold._terminate._INTERVAL", 0.01)
+    with running_worker(mailing.app.worker(concurrency=1)):
+        job = (mailing.send.s() | mailing.send.si()).delay()
+        eventually(lambda: mailing.events)
+        job.revoke()
+        stop(job)
+        later = mailing.send.delay()
+        eventually(lambda: mailing.events == ["start", "start"])  # it has got the only slot
+        mailing.finish()
+        later.get(60)
+    assert mailing.events == ["start", "start", "end"]
+    assert "no effect" not in caplog.text
 
 
 def test_an_unknown_id_spares_no_other_job_and_a_finished_one_warns(mailing, caplog):
