@@ -23,12 +23,22 @@ func (r *reader) compile(n *node, t reflect.Type, tag tag) (decoder, error) {
 	if n.kind == kindNull {
 		return r.skipper(n), nil
 	}
-	present, err := r.compilePresent(n, t, tag)
-	if err != nil || !n.optional {
-		return present, err
+	decode, err := r.compilePresent(n, t, tag)
+	if err != nil {
+		return nil, err
 	}
-	cursors := r.cursorsSince(first)
-	lead, def := cursors[0], n.def
+	if n.optional {
+		decode = orNull(decode, n.def, r.cursorsSince(first))
+	}
+	if !n.nested() {
+		decode = r.cursors[first].shortcut(t, decode)
+	}
+	return decode, nil
+}
+
+// orNull returns a decoder that skips a value whose definition level is below def.
+func orNull(present decoder, def byte, cursors []*cursor) decoder {
+	lead := cursors[0]
 	return func(to unsafe.Pointer) {
 		if lead.def() >= def {
 			present(to)
@@ -37,7 +47,7 @@ func (r *reader) compile(n *node, t reflect.Type, tag tag) (decoder, error) {
 		for _, c := range cursors {
 			c.skip()
 		}
-	}, nil
+	}
 }
 
 func (r *reader) cursorsSince(first int) []*cursor { return slices.Clone(r.cursors[first:]) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"unsafe"
 
 	meta "github.com/parquet-go/parquet-go/format"
@@ -78,6 +79,11 @@ func (c *cursor) take() int {
 	if c.entry >= c.dense && c.storedDef() != c.leaf.def {
 		c.fail(errors.New("its nulls contradict those of another column"))
 	}
+	return c.advance()
+}
+
+// advance is take for an entry that is known to have a value.
+func (c *cursor) advance() int {
 	i := c.value
 	c.entry++
 	c.value++
@@ -85,6 +91,36 @@ func (c *cursor) take() int {
 		return int(c.indexes[i])
 	}
 	return i
+}
+
+// shortcut returns a decoder like general, which needs one call instead of five for the commonest
+// types in a page without nulls.
+func (c *cursor) shortcut(t reflect.Type, general decoder) decoder {
+	isInt64 := t == reflect.TypeFor[int64]() || t == reflect.TypeFor[int]() && t.Size() == 8
+	switch {
+	case isInt64 && c.leaf.kind == kindInt:
+		narrow := c.leaf.width == 4
+		return func(to unsafe.Pointer) {
+			switch {
+			case c.entry >= c.dense:
+				general(to)
+			case narrow:
+				*(*int64)(to) = int64(int32(binary.NativeEndian.Uint32(c.fixed[4*c.advance():])))
+			default:
+				*(*uint64)(to) = binary.NativeEndian.Uint64(c.fixed[8*c.advance():])
+			}
+		}
+	case t == stringType && c.leaf.kind == kindString && c.leaf.physical == meta.ByteArray:
+		return func(to unsafe.Pointer) {
+			if c.entry >= c.dense {
+				general(to)
+				return
+			}
+			i := c.advance()
+			*(*string)(to) = c.text[c.offsets[i]:c.offsets[i+1]]
+		}
+	}
+	return general
 }
 
 // skip consumes an entry.

@@ -32,18 +32,24 @@ type pages struct {
 	codec      meta.CompressionCodec
 	in         *bufio.Reader
 	headers    *thrift.Decoder
+	entries    int64
 	left       int64 // entries
 	size       int64 // bytes
 	dictionary values
+	buffers
+}
 
-	raw, plain, decoded []byte // buffers, reused for each page
+// buffers are reused for all pages of a column.
+type buffers struct {
+	raw, plain, decoded []byte
 	offsets             []uint32
 }
 
 func openPages(file io.ReaderAt, chunk *meta.ColumnMetaData, typ parquet.Type, leaf *node) *pages {
 	size := chunk.TotalCompressedSize
 	in := bufio.NewReaderSize(io.NewSectionReader(file, startOf(chunk), size), int(max(0, min(size, 1<<20))))
-	return &pages{leaf: leaf, typ: typ, codec: chunk.Codec, in: in, left: chunk.NumValues, size: size,
+	return &pages{leaf: leaf, typ: typ, codec: chunk.Codec, in: in, size: size,
+		entries: chunk.NumValues, left: chunk.NumValues,
 		headers: thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(in))}
 }
 
@@ -175,6 +181,10 @@ func (p *pages) decode(body []byte, encoding meta.Encoding) (values, error) {
 			p.decoded = binary.NativeEndian.AppendUint32(p.decoded, uint32(v))
 		}
 		return values{fixed: slices.Clip(p.decoded)}, err
+	}
+	if encoding == meta.Plain && p.leaf.physical == meta.ByteArray { // the library would grow them in steps
+		p.decoded = slices.Grow(p.decoded[:0], len(body))
+		p.offsets = slices.Grow(p.offsets[:0], int(min(p.entries, int64(len(body)/4)))+1)
 	}
 	content, err := p.typ.Decode(p.typ.NewValues(p.decoded[:0], p.offsets[:0]), body, parquet.LookupEncoding(encoding))
 	p.decoded, p.offsets = content.Data()

@@ -148,7 +148,11 @@ func (r *reader) startGroup(record reflect.Type) (err error) {
 	chunks := r.file.RowGroups()[r.current].ColumnChunks()
 	for _, c := range r.cursors {
 		chunk := &r.file.Metadata().RowGroups[r.current].Columns[c.leaf.column]
+		previous := c.pages
 		c.pages = openPages(r.source, &chunk.MetaData, chunks[c.leaf.column].Type(), c.leaf)
+		if previous != nil {
+			c.pages.buffers = previous.buffers
+		}
 		c.entry, c.end, c.dense = 0, 0, 0
 	}
 	r.started = true

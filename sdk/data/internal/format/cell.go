@@ -3,6 +3,7 @@ package format
 import (
 	"bytes"
 	"encoding"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -27,9 +28,42 @@ var cells sync.Map // reflect.Type to Cell
 func CellOf(t reflect.Type) Cell {
 	cell, ok := cells.Load(t)
 	if !ok {
-		cell, _ = cells.LoadOrStore(t, compileCell(t))
+		cell, _ = cells.LoadOrStore(t, withShortcut(t, compileCell(t)))
 	}
 	return cell.(Cell)
+}
+
+// withShortcut returns a Cell like general, which needs one call instead of four for the commonest
+// cells: plain digits, and short ASCII text.
+func withShortcut(t reflect.Type, general Cell) Cell {
+	switch n := numberOf(t); {
+	case t.Kind() == reflect.String:
+		return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
+			// Copying a whole array is faster than copying its used part.
+			const short = 16
+			if len(text) == 0 || len(text) > short || cap(text) < short || len(d.arena) < short || d.Null != nil {
+				return general(d, text, quoted, to)
+			}
+			window := (*[short]byte)(text[:short])
+			if (binary.NativeEndian.Uint64(window[:])|binary.NativeEndian.Uint64(window[8:]))&0x8080808080808080 != 0 {
+				return general(d, text, quoted, to)
+			}
+			*(*[short]byte)(d.arena) = *window
+			*(*string)(to) = view(d.arena[:len(text)])
+			d.arena = d.arena[len(text):]
+			return nil
+		}
+	case n != nil && !n.float && !unmarshals(t):
+		return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
+			u, ok := digits(text)
+			if !ok || u > n.largest || d.Null != nil {
+				return general(d, text, quoted, to)
+			}
+			StoreInteger(to, n.size, u)
+			return nil
+		}
+	}
+	return general
 }
 
 func compileCell(t reflect.Type) Cell {

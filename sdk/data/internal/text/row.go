@@ -59,15 +59,26 @@ func (r *row) parse(data []byte, eof bool) int {
 	return end + 1
 }
 
-// appendIndexes appends the index of every c in line, examining eight bytes at a time. Cells are
-// too short to justify a call of bytes.IndexByte for each.
+// appendIndexes appends the index of every c in line. Cells are too short to justify a call of
+// bytes.IndexByte for each. It gathers the matches of 64 bytes in a bit mask, because a branch on
+// the matches of each word is often mispredicted.
 func appendIndexes(to []int32, line []byte, c byte) []int32 {
-	const lows = 0x7f7f7f7f7f7f7f7f
+	const (
+		block  = 64
+		lows   = 0x7f7f7f7f7f7f7f7f
+		gather = 0x0002040810204081 // moves the high bit of each byte into the top byte
+	)
 	pattern, i := uint64(c)*0x0101010101010101, 0
-	for ; i+8 <= len(line); i += 8 {
-		w := binary.LittleEndian.Uint64(line[i:]) ^ pattern
-		for found := ^(((w & lows) + lows) | w | lows); found != 0; found &= found - 1 {
-			to = append(to, int32(i+bits.TrailingZeros64(found)/8))
+	for ; i < len(line) && i+block <= cap(line); i += block {
+		window := (*[block]byte)(line[i : i+block])
+		size := min(block, len(line)-i)
+		var found uint64
+		for at := 0; at < size; at += 8 {
+			w := binary.LittleEndian.Uint64(window[at&(block-8):]) ^ pattern
+			found |= (^(((w & lows) + lows) | w | lows) * gather >> 56) << (at & (block - 1))
+		}
+		for found &= 1<<size - 1; found != 0; found &= found - 1 {
+			to = append(to, int32(i+bits.TrailingZeros64(found)))
 		}
 	}
 	for ; i < len(line); i++ {
