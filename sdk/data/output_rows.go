@@ -49,9 +49,10 @@ func (r *Reduction[In, K, V, Out]) WrittenRows(layout Layout, by ...string) *sdk
 var notInName = regexp.MustCompile(`[^\w]+`)
 
 func rowsSuffix(layout Layout, by []string) string {
+	escape := func(s string) string { return fmt.Sprintf("-%x-", s) }
 	suffix := ".rows." + string(layout)
 	for _, column := range by {
-		suffix += ".by-" + notInName.ReplaceAllStringFunc(column, func(s string) string { return fmt.Sprintf("-%x-", s) })
+		suffix += ".by-" + notInName.ReplaceAllStringFunc(column, escape)
 	}
 	return suffix
 }
