@@ -172,10 +172,13 @@ func (c conversion) fromSchema(schema string) (rewrite, error) {
 	d := format.Decoder{RawStrings: true}
 	return func(to, stored []byte) ([]byte, error) {
 		v.Elem().SetZero()
-		doc, err := from.AppendJSON(nil, stored)
+		doc, retyped, err := from.Convert(nil, stored)
 		if err = cmp.Or(err, d.JSON(doc, v.Interface())); err != nil {
 			// Not %w: this is no bad record, which a job could skip.
 			return to, c.mismatch(fmt.Errorf("%v", err))
+		}
+		if retyped {
+			reportOnce(&changes.IfRetyped)
 		}
 		if d.Rounded {
 			reportOnce(&changes.IfRounded)

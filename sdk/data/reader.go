@@ -36,6 +36,8 @@ type piece struct {
 	Bucket   int       `json:"bucket,omitempty"`
 	Scan     scanOrder `json:"scan,omitzero"`
 	rowTypes           // of the table
+	// Source tells the JSON inputs of a job apart, so that one cannot hide what another lacks.
+	Source string `json:"source,omitempty"`
 
 	record reflect.Type // the mapper's; see recordType
 }
@@ -78,7 +80,8 @@ func (p *piece) inputName() string {
 		side, path = cutSide(path)
 		sides = append(sides, "AB"[side-1:side])
 	}
-	return strings.TrimSpace(baseFormat(p.Format) + " input " + strings.Join(sides, "."))
+	name := strings.TrimSpace(baseFormat(p.Format) + " input " + strings.Join(sides, "."))
+	return strings.TrimSpace(name + " " + p.Source)
 }
 
 // noticeFields reports the fields that the records so far have not filled.

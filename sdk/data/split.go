@@ -107,6 +107,7 @@ type splitter struct {
 	ignored        int64 // system files
 	record         reflect.Type
 	found          [][]listedFile // for each input
+	source         string         // piece.Source of the input that is being cut
 
 	// deferScans leaves whole, for a scan task, the files that must be read to be cut. cuts has the
 	// results of those tasks.
@@ -122,6 +123,7 @@ func (c *splitter) add(p piece, weight int64) {
 			c.room *= 2
 		}
 	}
+	p.Source = c.source
 	last := len(c.splits) - 1
 	c.splits[last] = append(c.splits[last], p)
 	c.room -= weight
@@ -173,6 +175,7 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 		c.group = max(1, total/smallInputSplits)
 	}
 	for i, in := range inputs {
+		c.source = sourceName(inputs, i)
 		switch {
 		case in.Format == "list":
 			c.addItems(in, maxMerged)
@@ -187,6 +190,16 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 		}
 	}
 	return c.splits, nil
+}
+
+// sourceName returns the end of an input's pattern, or "" if its notices need no name of their own.
+func sourceName(inputs []Input, i int) string {
+	const maxNamed, maxBytes = 16, 100 // each name is in the results of tasks
+	in := inputs[i]
+	if len(inputs) == 1 || i >= maxNamed || baseFormat(in.Format) != "jsonl" {
+		return ""
+	}
+	return in.Pattern[max(0, len(in.Pattern)-maxBytes):]
 }
 
 func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {

@@ -73,7 +73,9 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 		if exact {
 			seen |= f.bit
 		}
-		met[f.number] = true
+		if !met[f.number] {
+			met[f.number] = at(d.doc, i) != 'n' || f.omitted == nil && holdsNull(f.Type)
+		}
 		if end, err = f.decode(d, i, f.In(record)); err != nil {
 			return 0, within(f.Name, err)
 		}

@@ -88,6 +88,12 @@ type FieldUse struct {
 	Unread   []Omitted // unreadable fields that an object has
 }
 
+// holdsNull reports whether null is a value of a type, rather than the absence of one.
+func holdsNull(t reflect.Type) bool {
+	nilable := []reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map}
+	return slices.Contains(nilable, t.Kind()) || t != timeType && unmarshals(t)
+}
+
 // structUse records which members a Decoder has met for a struct type.
 type structUse struct {
 	of  *jsonStruct

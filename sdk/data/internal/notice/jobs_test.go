@@ -85,24 +85,47 @@ func TestTable_NamesTheFieldsThatAConversionChanges(t *testing.T) {
 		Whole int64
 		Qty   int
 		Raw   string
+		Any   any
 		Added int
 		Spare int `json:",omitempty"`
 		n     int
 	}
 	withCluster(t, func(t *testing.T, c *cluster) {
-		old := emitting("old", 1, before{Price: 0.1, Whole: 1 << 62, Any: []any{time.Second}, n: 1})
+		old := emitting("old", 1, before{Price: 0.1, Whole: 1 << 62, Any: []any{time.Second, 21}, n: 1})
 		c.deploy(old)
 		c.logDefault()
 		table := must(run(c, old, data.List(0)))
 		c.wantLogged("before.Any holds a type that comes back as decoded JSON")
-		wantText(t, as[int, after](table.Stored), fmt.Sprint(after{Price: 0.1, Whole: 1 << 62, n: 0}))
-		c.wantLogged("Price is rounded", "Qty is zero", "Raw is converted", "Added is zero", "after.n is lost")
+		wantText(t, as[int, after](table.Stored), fmt.Sprint(after{Price: 0.1, Whole: 1 << 62, Any: []any{1e9, 21}, n: 0}))
+		c.wantLogged("Price is rounded", "Qty is zero", "Raw is converted", "Added is zero", "after.n is lost",
+			"after.Any becomes decoded JSON")
+		as[int, map[string]any](table.Stored)
+		c.wantLogged("entry Raw is converted", "entry Any becomes", "entry n is missing")
 
 		// Release 0.5 would compute these inputs without the notice.
 		doc := must(json.Marshal(table.Source().Given(data.NewParam[data.Stored]("p").Is(table.Stored))))
 		if len(table.Counters.Notices()) != 1 || strings.Contains(string(doc), "noticed") {
 			t.Errorf("the table has the notices %v, and the input is %s", table.Counters.Notices(), doc)
 		}
+	})
+}
+
+func TestTable_ReadAsAMapOrWrittenWithAnAny(t *testing.T) {
+	type Left struct{ ID []int }
+	type Right struct{ ID, Large []int }
+	type both struct {
+		Left
+		Right
+	}
+	withCluster(t, func(t *testing.T, c *cluster) {
+		joined := emitting("joined", 1, both{Right: Right{Large: []int{1<<24 + 1}}})
+		raw := emitting[int, any]("raw", 1, []byte("hi"))
+		c.deploy(joined, raw)
+		c.logDefault()
+		as[int, map[string][2]float32](must(run(c, joined, data.List(0))).Stored)
+		c.wantLogged("entry ID gets only one", "entry Large is padded", "entry Large is rounded")
+		must(must(run(c, raw, data.List(0))).Write(t.Context(), t.TempDir(), data.AsJSONLines))
+		c.wantLogged("Row.Value holds a time or bytes")
 	})
 }
 
@@ -172,6 +195,11 @@ func TestInput_NamesFieldsThatNoRecordFills(t *testing.T) {
 		}{
 			{source: documents("a", misspelled), want: []string{"no document has a value for CustID:"}},
 			{source: documents("a", misspelled+`{"custid":0}`)},
+			{source: documents("a", `{"custid":null,"name":""}`), want: []string{"a value for CustID:"}},
+			{
+				source: documents("bad", misspelled).And(documents("good", `{"custid":1,"name":""}`)),
+				want:   []string{"bad: notice_test.order: no document has a value for CustID:"},
+			},
 			{source: documents("custid=1/a", misspelled)},
 			{
 				source: documents("a", `{"custid":1,"name":"","to":{"zap":1},"total":1}`),

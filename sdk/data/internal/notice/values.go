@@ -169,7 +169,10 @@ func (c compiler) dynamic(p place) Check {
 		text := p.name + " is written as JSON, which parquet.Rows reads into an any as text: use a concrete type"
 		return all(c.of(p), c.when(hasContent, text))
 	}
+	becomesText := func(v reflect.Value) bool { return v.Type() == timeType || v.Type() == reflect.TypeFor[[]byte]() }
+	checkType := c.when(becomesText, p.name+" holds a time or bytes, which come back as a string: use a concrete type")
 	return inTarget(func(v reflect.Value) {
+		checkType(v)
 		if check := c.of(p.with(v.Type(), true)); check != nil {
 			check(v)
 		}

@@ -16,6 +16,7 @@ type Changes struct {
 	Always    []string
 	IfRounded []string // apply to values with a number that had to be rounded
 	IfNull    []string // apply to values with a null that had to become zero
+	IfRetyped []string // apply to values for which Convert reports that
 
 	seen map[conversion]bool
 }
@@ -48,6 +49,8 @@ func (c *Changes) compare(from *Type, to reflect.Type, name string) {
 	case k == reflect.Pointer:
 		c.compare(from, to.Elem(), name)
 	case marshals(to):
+	case from.kind == kindAny && (k == reflect.Interface || k == reflect.Map || k == reflect.Slice):
+		c.IfRetyped = append(c.IfRetyped, name+" becomes decoded JSON, as when an int becomes a float64"+keepType)
 	case k == reflect.Float32 && from.kind != kindFloat32,
 		k == reflect.Float64 && from.kind != kindFloat32 && from.kind != kindFloat64:
 		c.IfRounded = append(c.IfRounded, name+" is rounded from "+from.String()+" to "+k.String()+keepType)
@@ -55,12 +58,24 @@ func (c *Changes) compare(from *Type, to reflect.Type, name string) {
 		c.Always = append(c.Always, name+" is converted from "+from.String()+" to "+to.String()+" as base64"+keepType)
 	case from.kind == kindStruct && k == reflect.Struct:
 		c.compareStructs(from, to)
+	case from.kind == kindStruct && k == reflect.Map:
+		c.compareEntries(from, to.Elem())
+	case from.kind == kindStruct && k == reflect.Interface:
+		c.compareEntries(from, to)
+	case from.elem != nil && k == reflect.Interface:
+		c.compare(from.elem, to, name)
 	case from.elem != nil && (k == reflect.Slice || k == reflect.Array || k == reflect.Map):
+		if k == reflect.Array && from.length < to.Len() {
+			c.Always = append(c.Always, name+" is padded with zeros where the stored list is shorter"+keepType)
+		}
 		c.compare(from.elem, to.Elem(), name)
 	}
 }
 
-const keepType = ": read it with the stored type"
+const (
+	keepType  = ": read it with the stored type"
+	ambiguous = " gets only one of several stored fields with its name" + keepType
+)
 
 func (c *Changes) compareStructs(from *Type, to reflect.Type) {
 	stored := from.members(nil)
@@ -72,7 +87,7 @@ func (c *Changes) compareStructs(from *Type, to reflect.Type) {
 		case len(found) == 1:
 			c.compare(found[0].Type, f.Type, name)
 		case len(found) > 1:
-			c.Always = append(c.Always, name+" gets only one of several stored fields with its name"+keepType)
+			c.Always = append(c.Always, name+ambiguous)
 		case !f.Optional && f.Type.PkgPath() != "sync":
 			const remedy = ": correct the name with a json tag, or add omitempty"
 			c.Always = append(c.Always, name+" is zero, because the stored type exports no such field"+remedy)
@@ -81,6 +96,22 @@ func (c *Changes) compareStructs(from *Type, to reflect.Type) {
 	for _, f := range format.OmittedFrom(to, fields) {
 		if len(stored.find(f.Name))+len(stored.find("!"+f.Name)) > 0 {
 			c.Always = append(c.Always, f.Path+" is lost in the conversion from another type, because "+f.Reason)
+		}
+	}
+}
+
+// compareEntries compares the fields of a struct with the entries of the map that it becomes.
+func (c *Changes) compareEntries(from *Type, entry reflect.Type) {
+	stored := from.members(nil)
+	for _, f := range stored {
+		name := "the entry " + strings.TrimPrefix(f.name, "!")
+		switch {
+		case strings.HasPrefix(f.name, "!"):
+			c.Always = append(c.Always, name+" is missing, because its field is unexported"+keepType)
+		case len(stored.find(f.name)) > 1:
+			c.Always = append(c.Always, name+ambiguous)
+		default:
+			c.compare(f.Type, entry, name)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// Parse reads a schema. The result supports only AppendJSON and a Printer.
+// Parse reads a schema. The result supports only Convert, ChangesTo and a Printer.
 func Parse(schema string) (*Type, error) {
 	p := parser{rest: schema}
 	if n := p.parse(nil); !p.failed && p.rest == "" {
@@ -79,12 +79,13 @@ func (p *parser) parse(outer []*Type) *Type {
 	return n
 }
 
-// AppendJSON converts a stored value to the JSON dialect that a format.Decoder with RawStrings
-// reads, which allows NaN and strings that are not UTF-8.
-func (n *Type) AppendJSON(to, from []byte) ([]byte, error) {
+// Convert appends a stored value in the JSON dialect that a format.Decoder with RawStrings reads,
+// which allows NaN and strings that are not UTF-8. retyped reports that an interface has held a
+// type that JSON lacks.
+func (n *Type) Convert(to, from []byte) (_ []byte, retyped bool, _ error) {
 	s := source{rest: from}
 	to = n.json(to, &s)
-	return to, s.end()
+	return to, s.retyped, s.end()
 }
 
 func appendFloat(to []byte, f float64) []byte {
@@ -142,6 +143,7 @@ func (n *Type) json(to []byte, s *source) []byte {
 		} else if number-2 >= len(dynamic) {
 			s.fail(errMalformed)
 		} else if number > 1 {
+			s.retyped = s.retyped || number-2 >= jsonTypes
 			return dynamic[number-2].json(to, s)
 		}
 	default:

@@ -35,6 +35,7 @@ type source struct {
 	// For the conversion to JSON: key is set if rest has the key encoding, and printing if the
 	// output is for a Printer.
 	key, printing bool
+	retyped       bool // see Type.Convert
 }
 
 func (s *source) fail(err error) {

@@ -133,6 +133,9 @@ func (n *Type) appendMap(to []byte, m reflect.Value, depth int) ([]byte, error) 
 // append-only.
 var dynamic []*Type
 
+// jsonTypes is how many types at the start of dynamic are those of decoded JSON.
+const jsonTypes = 5
+
 func init() {
 	for _, v := range []any{
 		"", 0.0, false, map[string]any{}, []any{}, json.Number(""), 0, int64(0), int32(0), int16(0), int8(0),

@@ -50,7 +50,7 @@ func TestValue_ComesBackAndConvertsToJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := parsed.AppendJSON(nil, stored)
+	doc, _, err := parsed.Convert(nil, stored)
 	if standard, _ := json.Marshal(&want); err != nil || !bytes.Equal(doc, standard) {
 		t.Errorf("got  %s, %v\nwant %s", doc, err, standard)
 	}
