@@ -256,6 +256,11 @@ func (o *output) start(ctx context.Context, in exportInput) (destination, error)
 	if err := in.Table.checkOutput(ctx, d, ""); err != nil {
 		return d, err
 	}
+	if o.plain { // for Written it is only a notice
+		if err := d.checkColumns(ctx, nil); err != nil {
+			return d, err
+		}
+	}
 	return d, d.store.Remove(ctx, successMarker)
 }
 
@@ -297,6 +302,11 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
+	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {
+		if err := d.checkColumns(ctx, nil); errors.Is(err, errOtherColumns) {
+			notice.In(ctx).At("output").Add(err.Error(), 0)
+		}
+	}
 	if p.Staged != nil {
 		// It is gone if an earlier attempt has published it, or if another export has ended since.
 		if err := d.publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
@@ -314,7 +324,7 @@ func (o *output) end(ctx context.Context, files []File, folder string) ([]File, 
 	if err != nil {
 		return nil, err
 	}
-	return files, nil
+	return files, write(ctx, d.store, successMarker, nil, true)
 }
 
 // inputsFile protects a job's input from being overwritten by its output. Writing a table replaces

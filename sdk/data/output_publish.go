@@ -91,7 +91,7 @@ func (d destination) publish(ctx context.Context, staged, name string) error {
 }
 
 // complete verifies that all files exist, and deletes those that an earlier table or a killed
-// attempt has left beside them. Then it removes the markers and writes _SUCCESS.
+// attempt has left beside them. Then it removes the markers.
 func (d destination) complete(ctx context.Context, files []File) error {
 	sizes := map[string]map[string]int64{} // by directory and name
 	for _, f := range files {
@@ -119,7 +119,7 @@ func (d destination) complete(ctx context.Context, files []File) error {
 			return err
 		}
 	}
-	return write(ctx, d.store, successMarker, nil, true)
+	return nil
 }
 
 // leftovers are the files that an export deletes from one directory.
@@ -215,6 +215,6 @@ func checkMarkers(ctx context.Context, parts []listedFile) error {
 		}
 		dir, base := path.Split(markers[i])
 		return sdk.Permanent(fmt.Errorf("an export to %s is running or has failed, so old and new rows may be mixed: "+
-			"wait for it or run it again, or delete %s there to read the files as they are", dir, base))
+			"wait for it or run it again, or delete every %s to read the files as they are", dir, base))
 	})
 }

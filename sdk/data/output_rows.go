@@ -162,6 +162,9 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) (parts []
 	if err != nil {
 		return nil, err
 	}
+	if err := d.checkColumns(ctx, o.directories.Names); err != nil {
+		return nil, err
+	}
 	for _, p := range o.partitions(in) {
 		parts = append(parts, dividedPartition{p, in.Table.Dir, maxOutputFiles / max(1, len(in.Table.Parts))})
 	}
@@ -276,7 +279,7 @@ func (o *output) endDirectories(ctx context.Context, written []writtenFile, fold
 	if err := d.complete(ctx, files); err != nil {
 		return nil, err
 	}
-	return files, nil
+	return files, d.succeedUnlessMarked(ctx)
 }
 
 // publishAll publishes the files that an earlier attempt has not, or none if one of them is lost.

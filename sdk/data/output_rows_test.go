@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -83,12 +84,12 @@ func TestSort_ByFieldsInBothDirections(t *testing.T) {
 func TestWrittenRows_ReplacesOnlyItsDirectories(t *testing.T) {
 	store(t)
 	out := texts(t, map[string]string{
-		"city=a/part-00003.csv": "old", "city=a/notes": "mine", "city=b/part-00000.csv": "old", "part-00000.csv": "old",
+		"city=a/part-00003.csv": "old", "city=a/notes": "mine", "city=b/part-00000.csv": "old",
 	})
 	in := data.List(cityTotal{"a", 1}, cityTotal{"../é x", 2}, cityTotal{"a", 3}, cityTotal{"", 4})
 	byCity := rankedCities.WrittenRows(data.AsCSV, "city")
 	want := map[string]string{
-		"_SUCCESS": "", "city=a/notes": "mine", "city=b/part-00000.csv": "old", "part-00000.csv": "old",
+		"_SUCCESS": "", "city=a/notes": "mine", "city=b/part-00000.csv": "old",
 		"city=a/part-00000.csv":                          "total\n3\n1\n",
 		"city=%2E.%2Fé%20x/part-00000.csv":               "total\n2\n",
 		"city=__HIVE_DEFAULT_PARTITION__/part-00000.csv": "total\n4\n",
@@ -107,12 +108,15 @@ func TestWriteRows_RejectsWhatNoDirectoryCanHold(t *testing.T) {
 		Long, Binary string
 		Empty        *string
 		List         []int
+		Hour         time.Time
 	}
-	table := tableOf(t, data.Row[int, row]{Value: row{strings.Repeat("/", 90), "\xff", new(""), nil}})
+	hour := time.Unix(3600, 0)
+	table := tableOf(t, data.Row[int, row]{Value: row{strings.Repeat("/", 90), "\xff", new(""), nil, hour}})
 	out := t.TempDir()
 	for by, want := range map[string]string{
 		"long": "at most 255 bytes", "binary": "must be UTF-8", "empty": "an empty text from nil",
 		"list": "cannot name a directory", "key": "is not one of", "long long": "is repeated",
+		"hour": "is not midnight",
 	} {
 		_, err := table.WriteRows(t.Context(), out, data.AsCSV, strings.Fields(by)...)
 		wantError(t, err, want)
@@ -141,4 +145,32 @@ func TestWriteRows_LimitsFiles(t *testing.T) {
 	table.Parts = append(table.Parts, make([]data.Part, 9_999)...)
 	_, err := table.WriteRows(t.Context(), out, data.AsCSV, "city")
 	wantError(t, err, "more than 20 directories")
+}
+
+func TestWriteRows_BesideOtherExports(t *testing.T) {
+	store(t)
+	table := sdktest.Run(t, rankedCities, data.List(cityTotal{"a", 1}))
+	for dir, by := range map[string][]string{
+		"": {"city"}, "day=1/": {"city"}, "city=b/day=1/": {"city"}, "City=a/": {"city"}, "city=a/": nil,
+	} {
+		old := map[string]string{"_SUCCESS": "", dir + "part-00000.csv": "old"}
+		out := texts(t, old)
+		_, err := table.WriteRows(t.Context(), out, data.AsCSV, by...)
+		wantError(t, err, "other directory columns")
+		wantTree(t, out, old)
+	}
+	out := texts(t, map[string]string{"city=b/.new-part-00000.csv-00": ""})
+	if _, err := table.WriteRows(t.Context(), out, data.AsCSV, "city"); err != nil {
+		t.Fatal(err)
+	}
+	wantTree(t, out, map[string]string{"city=b/.new-part-00000.csv-00": "", "city=a/part-00000.csv": "total\n1\n"})
+	written := rankedCities.Written(data.AsCSV)
+	onSite(t, func(s site) {
+		var logged func() string
+		s.client, logged = loggingClient(s.T, s.cluster)
+		finished(s, written, data.List(cityTotal{"a", 1}).To(out))
+		if log := logged(); !strings.Contains(log, "other directory columns") {
+			s.Errorf("Await has logged %q", log)
+		}
+	}, written)
 }

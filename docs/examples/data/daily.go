@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"time"
 
@@ -70,7 +71,11 @@ var report = data.Sort("report", func(_ context.Context, l data.Row[int, Line], 
 
 // Daily writes the report for the day before its scheduled run. root is an absolute path or a URL.
 var Daily = durable.Define("daily", func(ctx context.Context, root string) ([]data.File, error) {
-	day := sdk.Info(ctx).Tick.UTC().AddDate(0, 0, -1).Format(time.DateOnly)
+	tick := sdk.Info(ctx).Tick
+	if tick.IsZero() {
+		return nil, errors.New("start this job with a schedule or a backfill")
+	}
+	day := tick.UTC().AddDate(0, 0, -1).Format(time.DateOnly)
 	payments := data.CSV[Payment](root + "/payments/day=" + day)
 	paid, err := durable.Call(ctx, kept, data.Both(data.CSV[Refund](root+"/refunds.csv"), payments))
 	if err != nil {

@@ -20,6 +20,8 @@ type Columns struct {
 	// Rest is a struct of the columns that stay in the files. Spark rejects or misreads a column
 	// that is in both places.
 	Rest reflect.Type
+	// Names are those of the directory columns, outermost first.
+	Names []string
 
 	rest        []format.Field
 	directories []directoryColumn
@@ -40,7 +42,7 @@ func Divide(all []format.Field, by []string, textOf func(reflect.Type) Text) (*C
 		}
 		names = append(names, f.Name)
 	}
-	c := &Columns{rest: slices.Clone(all)}
+	c := &Columns{Names: slices.Clone(by), rest: slices.Clone(all)}
 	for _, name := range by {
 		i := slices.IndexFunc(c.rest, func(f format.Field) bool { return strings.EqualFold(name, f.Name) })
 		if i < 0 {
@@ -80,10 +82,22 @@ func structOf(columns []format.Field) reflect.Type {
 	return reflect.StructOf(fields)
 }
 
-// timeText formats a time as Spark and DuckDB recognize a date or timestamp in a directory's name.
+// timeText formats a date. With times of day in some of the names, DuckDB would compare all as text.
 func timeText(v reflect.Value) (string, error) {
-	t := v.Interface().(time.Time).UTC()
-	return strings.TrimSuffix(t.Format(time.DateTime+".999999999"), " 00:00:00"), nil
+	t := v.Interface().(time.Time)
+	if !t.Truncate(24 * time.Hour).Equal(t) {
+		return "", fmt.Errorf("%v is not midnight in UTC: format the day or hour as a string", t)
+	}
+	return t.UTC().Format(time.DateOnly), nil
+}
+
+// ColumnsOf returns the columns in a relative path that is empty or ends with a slash. It reports
+// whether all its directories are Hive-style.
+func ColumnsOf(dir string) (names []string, ok bool) {
+	for _, d := range format.PartitionOf(dir) {
+		names = append(names, d.Name)
+	}
+	return names, len(names) == strings.Count(dir, "/")
 }
 
 // CopyRest sets a value of the type Rest from a row.

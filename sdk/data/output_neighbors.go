@@ -1,0 +1,84 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+)
+
+// An export replaces only its own directories, but readers take the whole destination for one data
+// set. So it also looks at what other exports have left there.
+
+// maxNeighbors is how many files an export without directories examines. Its destination may be the
+// top of a large bucket.
+const maxNeighbors = 1000
+
+// dataSet yields at least the parts in the destination, and all files in its Hive-style directories.
+func (d destination) dataSet(ctx context.Context) iter.Seq2[Entry, error] {
+	if !d.stages() {
+		return d.store.List(ctx, "")
+	}
+	return func(yield func(Entry, error) bool) {
+		entries, err := os.ReadDir(d.folder)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			yield(Entry{}, err)
+			return
+		}
+		prefixes := []string{"part-"}
+		for _, e := range entries { // others, such as lost+found, may not be readable
+			if e.IsDir() && strings.Contains(e.Name(), "=") {
+				prefixes = append(prefixes, e.Name()+"/")
+			}
+		}
+		for _, prefix := range prefixes {
+			for e, err := range d.store.List(ctx, prefix) {
+				if !yield(e, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+var errOtherColumns = errors.New("is of an export with other directory columns, and would be read with the new rows")
+
+// checkColumns fails if the destination has parts in directories by other columns than these.
+func (d destination) checkColumns(ctx context.Context, by []string) error {
+	seen := 0
+	for e, err := range d.dataSet(ctx) {
+		if seen++; err != nil || len(by) == 0 && seen > maxNeighbors {
+			return err
+		}
+		dir, extension := export.SplitPart(e.Name)
+		if columns, ok := export.ColumnsOf(dir); ok && d.layout.replaces(extension) && !slices.Equal(columns, by) {
+			return sdk.Permanent(fmt.Errorf("%q %w: delete that export, or write elsewhere", e.Name, errOtherColumns))
+		}
+	}
+	return nil
+}
+
+// succeedUnlessMarked writes _SUCCESS unless another export has left a directory incomplete. Of
+// several exports that end together, the last to remove its markers finds none.
+func (d destination) succeedUnlessMarked(ctx context.Context) error {
+	for e, err := range d.dataSet(ctx) {
+		if err != nil {
+			return err
+		}
+		if dir, base := path.Split(e.Name); base == export.Marker("."+string(d.layout)) {
+			const text = "_SUCCESS is not written, because an export to %s is running or has failed"
+			notice.In(ctx).At("output").Add(fmt.Sprintf(text, pathIn(d.folder, dir)), 0)
+			return nil
+		}
+	}
+	return write(ctx, d.store, successMarker, nil, true)
+}
