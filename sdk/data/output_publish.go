@@ -35,11 +35,8 @@ func (o *output) open(folder string) (destination, error) {
 }
 
 // stages reports whether files can be renamed, so that the old ones stay until all new ones are
-// written.
-func (d destination) stages() bool {
-	_, local := d.store.(dirStore)
-	return local
-}
+// written. That needs a path, which a URL does not give even if its store is a directory.
+func (d destination) stages() bool { return !strings.Contains(d.folder, "://") }
 
 // markerOf returns the marker that guards a file, or "" if that is not a part.
 func markerOf(name string) string {
