@@ -30,6 +30,7 @@ func init() {
 	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader] }
 	link.InTask = func(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
 	link.IsPermanent = func(err error) bool { return errors.As(err, new(*permanentError)) }
+	link.LocatePanic = locatePanic
 }
 
 func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job, error) {

@@ -48,6 +48,8 @@ type attempt struct {
 
 	replies stagedReplies // to requests; sent with its result
 
+	panicPlace atomic.Pointer[string] // see link.LocatePanic
+
 	function    atomic.Pointer[functionAttempt] // set once its durable function runs
 	compensated bool                            // that function has recorded a compensation since its dispatch
 	hardTimeout *time.Timer                     // nil if it has none
@@ -96,12 +98,22 @@ func (a *attempt) run() {
 	}
 }
 
+func locatePanic(ctx context.Context, place string) {
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+		a.panicPlace.Store(&place)
+	}
+}
+
 // do loads the input and calls the handler. It turns a panic in the handler, or in a type's JSON
 // methods, into an error.
 func (a *attempt) do() (result []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = describe(&PanicError{Value: v, Stack: debug.Stack()})
+			err = &PanicError{Value: v, Stack: debug.Stack()}
+			if place := a.panicPlace.Load(); place != nil {
+				err = fmt.Errorf("%s: %w", *place, err)
+			}
+			err = describe(err)
 		}
 	}()
 	core := a.session.worker.tasks[a.msg.Kind]

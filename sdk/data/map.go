@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"reflect"
-	"runtime/debug"
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // run is the result of a map task: one file with all its records, sorted within each bucket.
@@ -247,15 +247,18 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	return err
 }
 
-// feed runs the mapper over a reader. The worker would recover a panic too, but cannot tell which
-// record has caused it.
-func (m *mapping) feed(ctx context.Context, from *reader) (err error) {
+// feed runs the mapper over a reader. It tells the worker which record has caused a panic, but does
+// not recover, because interceptors must see the panic.
+func (m *mapping) feed(ctx context.Context, from *reader) error {
+	returned := false
 	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("%s: %w", from.location(lineBudget), &sdk.PanicError{Value: v, Stack: debug.Stack()})
+		if !returned {
+			link.LocatePanic(ctx, from.location(lineBudget))
 		}
 	}()
-	return m.records(ctx, from, from.piece.Side)
+	err := m.records(ctx, from, from.piece.Side)
+	returned = true
+	return err
 }
 
 // recordLoop runs a mapper over the records of a reader. side is their path in the mapper's type.

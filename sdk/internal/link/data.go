@@ -26,6 +26,8 @@ var (
 	InTask func(ctx context.Context) bool
 	// IsPermanent reports whether an error wraps one from sdk.Permanent.
 	IsPermanent func(err error) bool
+	// LocatePanic names the record at which a task is panicking, for the error that its worker reports.
+	LocatePanic func(ctx context.Context, place string)
 )
 
 // The errors of a misconfigured data store contain one of these texts. Await logs such an error at

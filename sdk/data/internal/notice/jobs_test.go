@@ -340,3 +340,22 @@ func TestSlips_AreNotSilent(t *testing.T) {
 		c.wantLogged()
 	})
 }
+
+func TestMapper_PanicsThroughInterceptors(t *testing.T) {
+	panics := data.MapReduce("panics", func(context.Context, int, func(int, int)) error { panic("boom") }, sum)
+	catch := func(ctx context.Context, input []byte, next sdk.Handler) (result []byte, err error) {
+		defer func() {
+			if recover() == "boom" {
+				err = errors.New("caught")
+			}
+			if err != nil {
+				err = sdk.Permanent(err)
+			}
+		}()
+		return next(ctx, input)
+	}
+	withCluster(t, func(t *testing.T, c *cluster) {
+		c.StartWorker(sdk.WorkerConfig{Interceptors: []sdk.Interceptor{catch}}, panics)
+		wantText(t, rows(run(c, panics, data.List(1))), "caught")
+	})
+}
