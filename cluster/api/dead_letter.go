@@ -89,7 +89,7 @@ func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDea
 		res.Groups = append(res.Groups,
 			&apiv1.DeadGroup{Fingerprint: convert.Fingerprint(g.Fingerprint), Jobs: g.Jobs, FirstMs: g.FirstMS, LastMs: g.LastMS,
 				Newest: convert.DeadJob(&g.Newest), Workflows: g.Workflows, Queues: g.Queues,
-				Messages: convert.ErrorMessages(&g.Messages)})
+				Messages: convert.ErrorMessages(g.Newest.ErrorType, &g.Messages)})
 	}
 	return res, nil
 }

@@ -110,7 +110,7 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 					}
 				}
 				addRetry(groups[fingerprint], ids[i].String(), r, q.GetFingerprint() != "")
-				messages[fingerprint].Add(r.ErrorType, r.Message)
+				messages[fingerprint].Add(r.Message)
 			}
 			left--
 			return left > 0
@@ -120,7 +120,7 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 		}
 	}
 	for fingerprint, g := range groups {
-		g.Messages = convert.ErrorMessages(messages[fingerprint])
+		g.Messages = convert.ErrorMessages(g.GetErrorType(), messages[fingerprint])
 	}
 	all := slices.SortedFunc(maps.Values(groups), func(a, b *apiv1.RetryGroup) int {
 		return cmp.Or(cmp.Compare(b.GetCount(), a.GetCount()), cmp.Compare(a.GetFingerprint(), b.GetFingerprint()))

@@ -77,7 +77,7 @@ func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGr
 			}
 			g := &groups[i]
 			g.Jobs++
-			g.Messages.Add(e.errorType, e.message)
+			g.Messages.Add(e.message)
 			g.FirstMS = v.State.Shown(e.finishedMS)
 			g.Workflows, g.Queues = addName(g.Workflows, e.workflow), addName(g.Queues, e.queue)
 		}

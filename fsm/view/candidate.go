@@ -73,7 +73,12 @@ func (c Candidate) Mentions(text string) bool {
 // last error of each task that has not succeeded, also while that task is queued or runs again.
 func (c Candidate) HasError(fingerprint uint64, matches func(text string) bool) bool {
 	test := func(e *fsmpb.Error) bool {
-		return (fingerprint == 0 || fingerprint == job.Fingerprint(e)) && matches(e.GetType()+": "+wording.Failure(e))
+		if fingerprint != 0 && fingerprint != job.Fingerprint(e) {
+			return false
+		}
+		// An error group shows the stored wording of a message that it has masked or truncated.
+		shown := wording.Failure(e)
+		return matches(e.GetType()+": "+shown) || shown != e.GetMessage() && matches(e.GetType()+": "+e.GetMessage())
 	}
 	switch at := c.j.FailedAt; c.j.State {
 	case record.JobSuccess:

@@ -10,7 +10,7 @@ import (
 
 const (
 	// A result is reused for restFactor times its own duration, which costs 1% of a core. maxRest
-	// keeps a repaired problem from outlasting the delay of the alert. It gives way only where the
+	// keeps a repaired problem from outlasting the delay of the alert. It is exceeded only where the
 	// computation would otherwise take over a tenth of a core.
 	restFactor    = 100
 	maxRest       = 30 * time.Second

@@ -5,8 +5,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // maxMessages limits the distinct messages of one error group.
@@ -32,9 +30,9 @@ type message struct {
 	count uint64
 }
 
-// Add counts a stored error.
-func (m *ErrorMessages) Add(errorType, text string) {
-	m.scratch = appendParts(m.scratch[:0], wording.Message(errorType, text))
+// Add counts a message.
+func (m *ErrorMessages) Add(text string) {
+	m.scratch = appendParts(m.scratch[:0], text)
 	m.merge(message{parts: m.scratch, count: 1})
 	for len(m.messages) > maxMessages {
 		if m.masked == nil {

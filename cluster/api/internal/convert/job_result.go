@@ -129,9 +129,9 @@ func DeadJob(d *fsm.DeadView) *apiv1.DeadJob {
 }
 
 // ErrorMessages converts the distinct messages of an error group.
-func ErrorMessages(m *fsm.ErrorMessages) (all []*apiv1.ErrorMessage) {
+func ErrorMessages(errorType string, m *fsm.ErrorMessages) (all []*apiv1.ErrorMessage) {
 	for text, count := range m.All() {
-		all = append(all, &apiv1.ErrorMessage{Text: ValidUTF8(text), Count: count})
+		all = append(all, &apiv1.ErrorMessage{Text: ValidUTF8(wording.Message(errorType, text)), Count: count})
 	}
 	return all
 }
