@@ -153,8 +153,9 @@ func exportedNames(pkg *types.Package) map[string]types.Object {
 	return all
 }
 
-// parameterName matches the names in a signature, which callers do not depend on.
-var parameterName = regexp.MustCompile(`(\(|, )[a-z_]\w* ([^ ,)])`)
+// parameterName matches the names in a signature, which callers do not depend on. The compiler
+// names the results #rv1 and so on if the function ranges over an iterator.
+var parameterName = regexp.MustCompile(`(\(|, )#?[a-z_]\w* ([^ ,)])`)
 
 func typeText(object types.Object) string {
 	if _, isType := object.(*types.TypeName); isType {
