@@ -13,7 +13,7 @@ _NESTED = {
     **dict.fromkeys(("SetWebhook", "ChangeWebhook"), "name"),
     **{
         f"{verb}Queue": "name"
-        for verb in ("Get", "Set", "Pause", "Resume", "Drain", "Undrain", "Purge")
+        for verb in ("Get", "Set", "Pause", "Resume", "Drain", "Undrain", "Purge", "Delete")
     },
 }
 # fmt: off
