@@ -7,7 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
-	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -221,8 +220,6 @@ const (
 	ActivityCompensating = view.ActivityCompensating
 	// Deprecated: Use [view.ActivityWaiting].
 	ActivityWaiting = view.ActivityWaiting
-	// Deprecated: Use [kernel.CodeInternal].
-	CodeInternal = refusal.CodeInternal
 )
 
 var (

@@ -210,6 +210,7 @@ const (
 	CodeTooLarge      = refusal.CodeTooLarge
 	CodeTypeMismatch  = refusal.CodeTypeMismatch
 	CodeStale         = refusal.CodeStale
+	CodeInternal      = refusal.CodeInternal
 	CodeNotEnded      = refusal.CodeNotEnded
 	CodeCanceled      = refusal.CodeCanceled
 	CodeOverloaded    = refusal.CodeOverloaded
