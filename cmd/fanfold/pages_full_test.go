@@ -54,6 +54,8 @@ func TestPages(t *testing.T) {
 		for _, m := range savedJSON.FindAllStringSubmatch(string(text), -1) {
 			archive += "\n-- " + m[1] + " --\n" + m[2]
 		}
+		// A guide and a reference page can have the same name.
+		name = filepath.Base(filepath.Dir(page)) + "-" + name
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(setup+"\n"+script+archive), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -52,7 +52,7 @@ var commandPages = map[string]string{
 	"fanfold exit-codes":       "../errors.md#exit-codes",
 	"fanfold job retry":        "workflows.md#retrying",
 	"fanfold map":              "map.md",
-	"fanfold mapreduce":        "streaming.md",
+	"fanfold mapreduce":        "../guides/streaming.md",
 	"fanfold namespace delete": "../namespaces.md#deleting-a-namespace",
 	"fanfold restore":          "../backup.md#restore",
 	"fanfold worker exec":      "cli.md#tasks-in-any-language",

@@ -1,4 +1,4 @@
-# A continuous backup of the cluster in kubernetes.yaml to a bucket. kubernetes.md describes its secrets.
+# A continuous backup of the cluster in kubernetes.yaml to a bucket. README.md describes its secrets.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# Restores the newest backup into the volume of fanfold-0. kubernetes.md has the whole procedure.
+# Restores the newest backup into the volume of fanfold-0. README.md has the whole procedure.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

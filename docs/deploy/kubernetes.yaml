@@ -43,7 +43,7 @@ metadata:
   name: fanfold
 spec:
   serviceName: fanfold
-  replicas: 3 # to change it, follow "Scaling" in kubernetes.md
+  replicas: 3 # to change it, follow "Scaling" in README.md
   # With Delete, scaling to zero would destroy every copy of the data.
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   podManagementPolicy: Parallel # bootstrapping needs all pods

@@ -1,4 +1,4 @@
-# A cluster with TLS and a continuous backup. kubernetes.md lists the secrets to create first.
+# A cluster with TLS and a continuous backup. README.md lists the secrets to create first.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -20,7 +20,7 @@ import (
 // inheritance reads the manual's table: for each field, whether a child, a detached child, a
 // compensation job and a fork inherit it.
 func inheritance(t *testing.T) map[protoreflect.Name][4]bool {
-	page, err := os.ReadFile("../../../docs/reference/derived-jobs.md")
+	page, err := os.ReadFile("../../../docs/reference/workflows.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestDerivedJobs_InheritWhatTheManualSays(t *testing.T) {
 			delete(table, f.Name())
 			switch {
 			case !listed:
-				t.Errorf("decide whether derived jobs inherit %s, and add it to the table in docs/reference/derived-jobs.md", f.Name())
+				t.Errorf("decide whether derived jobs inherit %s, and add it to the table in docs/reference/workflows.md", f.Name())
 			case !from.Has(f) && !strings.Contains(unset, " "+string(f.Name())+" "):
 				t.Errorf("give the job of this test a value for %s", f.Name())
 			case from.Has(f):
