@@ -23,6 +23,7 @@ var pains = []struct {
 }{
 	{1, "a task that is due later is with nobody before, and runs once", laterRunsOnceWhenDue},
 	{2, "a killed worker's tasks end elsewhere", killedWorkersTasksEnd},
+	{3, "any one node may be lost", anyNodeMayBeLost},
 	{4, "a fan-in's task is created once, with a leader killed in the middle", fanInOnceOverFailover},
 	{5, "a large graph is not in the messages of its tasks", messagesCarryNoGraph},
 	{6, "results that are reported twice count once", reportedTwiceCountsOnce},
@@ -39,6 +40,7 @@ var pains = []struct {
 	{13, "what waits is never evicted", waitingIsNeverEvicted},
 	{13, "over its budget a queue refuses, and says when to come again", overBudgetIsRefused},
 	{14, "acknowledged work survives its leader", acknowledgedSurvivesTheLeader},
+	{15, "priority is honoured, after retries too", priorityIsHonoured},
 	{16, "a worker of long tasks never holds more than its slots", nothingIsHeldAhead},
 	{17, "a kind that nobody offers holds up no other", unofferedKindHoldsUpNobody},
 	{17, "a limited kind holds up no other, and keeps its order", limitedKindHoldsUpNobody},
@@ -48,8 +50,6 @@ var pains = []struct {
 	{21, "a dead worker's task starts elsewhere within the lease, a living one's never", rescueGoesByLiveness},
 	{22, "a task that is STARTED has a lease of a live session", startedHasALease},
 	{23, "a unique key is free when its holder has ended, in whatever way", keyDiesWithItsHolder},
-	{24, "any one node may be lost", anyNodeMayBeLost},
-	{27, "priority is honoured, after retries too", priorityIsHonoured},
 }
 
 // journal records the starts of handlers, each under a name.
