@@ -64,7 +64,10 @@ func (s *script) enter(t *testing.T, run func(*testing.T, *userCalls)) {
 	ended := make(chan struct{})
 	defer close(ended)
 	go watchBubble(t.Name(), calls, ended)
-	synctest.Test(t, func(t *testing.T) { run(t, calls) })
+	synctest.Test(t, func(t *testing.T) {
+		s.startClock()
+		run(t, calls)
+	})
 }
 
 // watchBubble panics if real I/O has stopped a run, because nothing else ends a bubble. While the

@@ -1,6 +1,6 @@
 // Package sdktest tests workflows without a server. It runs the production Raft, scheduler and
 // state machine in process, with in-memory disks and network. Time is virtual (testing/synctest),
-// so a retry after an hour is instant and three idle days take less than a second.
+// so a retry after an hour is instant. The clock starts at midnight UTC on 2000-01-01.
 //
 //	func TestWordCount(t *testing.T) {
 //		got := sdktest.Run(t, WordCount, "testdata", sdktest.FailFirst(Count, 2, io.ErrUnexpectedEOF))
@@ -8,6 +8,7 @@
 // # Testing a workflow
 //
 //   - Running it: [Run], [Try], [Register], [SubmitWith], [Workers].
+//   - Starting at another date: [StartClockAt].
 //   - Mocking a task: [Fake].
 //   - Injecting task failures: [FailFirst], [LoseLease].
 //   - Trying every failure point: [Explore], [Replay].

@@ -91,6 +91,9 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 			if s.pace != config.pace {
 				t.Fatal("sdktest: pass RealTime to Explore itself, not in the scenario")
 			}
+			if !s.start.Equal(config.start) {
+				t.Fatal("sdktest: pass StartClockAt to Explore itself, not in the scenario")
+			}
 			s.plan = p
 			r := execute(t, unit, in, s, calls)
 			if err = r.broken; err == nil {

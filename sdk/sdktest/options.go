@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ type Option func(*script)
 // script holds the options of one run.
 type script struct {
 	pace       *pace
+	start      time.Time // of virtual time; zero: the default
 	workers    int
 	registered []sdk.Registrable
 	named      []sdk.Registrable // tasks that options refer to
@@ -44,6 +46,9 @@ func newScript(opts []Option) *script {
 	s := &script{pace: &virtualPace, fakes: map[string]sdk.Registrable{}}
 	for _, o := range opts {
 		o(s)
+	}
+	if s.realTime() && !s.start.IsZero() {
+		s.err = errors.Join(s.err, errRealClock)
 	}
 	return s
 }

@@ -25,6 +25,8 @@ import (
 // reason. So does a function of durable.Define that is held, or that acts differently when Run
 // replays it afterward.
 //
+// Virtual time starts at midnight UTC on 2000-01-01, unless [StartClockAt] says otherwise.
+//
 // Run creates its own testing/synctest bubble, so inside a bubble use [NewCluster] instead. The
 // test must not call t.Parallel. Handlers that use the network may need [RealTime].
 func Run[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts ...Option) Out {
@@ -61,7 +63,10 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 		t.Fatalf("sdktest: the run never reached the faults %q", s.plan.unfired())
 	}
 	if len(r.finished) > 0 {
-		synctest.Test(t, func(t *testing.T) { r.err = cmp.Or(replayAll(t.Context(), s.registrables(unit), r.finished), r.err) })
+		synctest.Test(t, func(t *testing.T) {
+			s.startClock()
+			r.err = cmp.Or(replayAll(t.Context(), s.registrables(unit), r.finished), r.err)
+		})
 	}
 	return r.out, r.err
 }
