@@ -94,7 +94,7 @@ type Client struct {
 	awaits    *awaiter
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
-	supervisor link.Supervisor // nil unless the client is that of an embedded node
+	supervisor link.Supervisor[*Worker] // nil unless the client is that of an embedded node
 
 	life        context.Context // canceled by Close
 	end         context.CancelCauseFunc

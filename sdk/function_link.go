@@ -17,35 +17,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
-// This file implements what package link offers to package durable.
+// linkedFunctions implements link.Functions, which documents its methods. Those that send messages
+// are in function_send.go.
+type linkedFunctions struct{}
 
-func init() {
-	link.MakeFunction = makeFunction
-	link.DescribeCall = describeCall
-	link.EncodeValue = encodeHeld
-	link.DecodeValue = func(ctx context.Context, what string, doc []byte, into any) error {
-		if err := decode(doc, into); err != nil {
-			return taskDecodeError(ctx, what, doc, pointee(into), err)
-		}
-		return nil
-	}
-	link.InputType = func(ctx context.Context) reflect.Type { return attemptOf(ctx, "Continue").core().in }
-	link.EncodeInput = encodeInput
-	link.StepOptions = stepOptions
-	link.Address = addressOf
-	link.Send = sendFromStep
-	link.JobOptions = jobOptionsOf
-	link.ReadReceipt = readReceipt
-	link.Refusal = func(code, message string) error { return apiError(&apiv1.ErrorInfo{Code: code, Message: message}) }
-	link.ReadValue = func(ctx context.Context, client any, q *apiv1.ReadValueRequest) ([]byte, error) {
-		return client.(*Client).readAll(ctx, q)
-	}
-	link.Unseal = func(client any, doc []byte) ([]byte, error) { return client.(*Client).unseal(doc) }
-	link.Functions = dryFunctions
-}
-
-func makeFunction(task any, strict bool) {
-	t := task.(Registrable).definition().(*taskDef)
+func (linkedFunctions) Define(task Registrable, strict bool) {
+	t := task.definition().(*taskDef)
 	t.core.function, t.core.strict, t.core.at = true, strict, caller(2)
 	if t.core.run != nil {
 		t.core.run = functionHandler(t.core.run)
@@ -54,7 +31,11 @@ func makeFunction(task any, strict bool) {
 	t.core.defaults = t.announcement()
 }
 
-func encodeHeld(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
+func (linkedFunctions) InputType(ctx context.Context) reflect.Type {
+	return attemptOf(ctx, "Continue").core().in
+}
+
+func (linkedFunctions) EncodeValue(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
 	doc, err := jsontype.Marshal(t, v)
 	if err != nil {
 		return nil, Permanent(&CodecError{What: what, Type: t.String(), Err: err})
@@ -65,18 +46,27 @@ func encodeHeld(ctx context.Context, what string, t reflect.Type, v any) ([]byte
 	return doc, nil
 }
 
-func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord, *replay.Input, error) {
-	u := unit.(Registrable).definition()
+func (linkedFunctions) DecodeValue(ctx context.Context, what string, doc []byte, into any) error {
+	if err := decode(doc, into); err != nil {
+		return taskDecodeError(ctx, what, doc, pointee(into), err)
+	}
+	return nil
+}
+
+func (f linkedFunctions) DescribeCall(
+	ctx context.Context, unit Registrable, in any, opts []SubmitOption,
+) (*apiv1.JournalRecord, *replay.Input, error) {
+	u := unit.definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, nil, err
 	}
-	input, err := encodeInput(ctx, u.inputType(), in)
+	input, err := f.EncodeInput(ctx, u.inputType(), in)
 	if err != nil {
 		return nil, nil, err
 	}
 	var s submitSettings
-	for _, o := range slices.Concat(u.submitDefaults(), opts.([]SubmitOption)) {
+	for _, o := range slices.Concat(u.submitDefaults(), opts) {
 		o.submitOption(&s)
 	}
 	s.deriveUnique(input.Doc)
@@ -103,8 +93,8 @@ func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord
 	return r, input, nil
 }
 
-func encodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, error) {
-	doc, err := encodeHeld(ctx, "input", t, in)
+func (f linkedFunctions) EncodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, error) {
+	doc, err := f.EncodeValue(ctx, "input", t, in)
 	return &replay.Input{Doc: doc, Type: t, Convert: func(doc []byte) ([]byte, error) {
 		v := reflect.New(t)
 		if err := decode(doc, v.Interface()); err != nil {
@@ -114,9 +104,9 @@ func encodeInput(ctx context.Context, t reflect.Type, in any) (*replay.Input, er
 	}}, err
 }
 
-func stepOptions(opts any) (o replay.StepOptions, err error) {
+func (linkedFunctions) StepOptions(opts []AnyOption) (o replay.StepOptions, err error) {
 	var s settings
-	for _, opt := range opts.([]AnyOption) {
+	for _, opt := range opts {
 		opt(&s)
 	}
 	retry := s.options.Retry
@@ -134,14 +124,16 @@ func stepOptions(opts any) (o replay.StepOptions, err error) {
 	return o, errors.Join(append(s.errs, err)...)
 }
 
-func addressOf(ctx context.Context, to any, signal string) (_ string, input *replay.Input, err error) {
+func (f linkedFunctions) Address(
+	ctx context.Context, to Callee, signal string,
+) (_ string, input *replay.Input, err error) {
 	if start, ok := to.(*starter); ok {
 		var s submitSettings
 		for _, o := range slices.Concat(start.unit.submitDefaults(), start.opts) {
 			o.submitOption(&s)
 		}
 		if signal != "" { // otherwise the input is the message
-			input, err = encodeInput(ctx, start.unit.inputType(), start.in)
+			input, err = f.EncodeInput(ctx, start.unit.inputType(), start.in)
 		}
 		return fmt.Sprintf("start/%s/%s/%s/%s", start.name, s.job.Id, s.job.Key, s.job.Options.GetUnique().GetKey()), input, err
 	}
@@ -150,16 +142,16 @@ func addressOf(ctx context.Context, to any, signal string) (_ string, input *rep
 	return fmt.Sprintf("%s/%s/%s/%s/%s", q.Id, q.JobKey, q.Workflow, q.Unique, q.Subject), nil, nil
 }
 
-func dryFunctions(units any) (map[string]link.Function, error) {
+func (linkedFunctions) ForDryRun(units []Registrable) (map[string]link.Function, error) {
 	w := NewWorker(new(Client), WorkerConfig{Logger: slog.New(slog.DiscardHandler)})
-	w.Register(units.([]Registrable)...)
+	w.Register(units...)
 	all := map[string]link.Function{}
 	for name, core := range w.tasks {
 		if !core.function {
 			continue
 		}
 		all[name] = func(ctx context.Context, task *apiv1.Assignment) replay.Outcome {
-			result, err := core.run(detachedContext(ctx, w, task), task.Input)
+			result, err := core.run(linkedWorkers{}.Context(ctx, w, task), task.Input)
 			if err == errSuspended {
 				return replay.Outcome{Suspended: true}
 			}

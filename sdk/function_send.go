@@ -24,8 +24,8 @@ import (
 // or a wrong token, may pass.
 var finalCodes = []string{"NOT_FOUND", "CONFLICT", "EXISTS", "INVALID"}
 
-func sendFromStep(
-	ctx context.Context, to any, q *apiv1.SendSignalRequest, timeout time.Duration,
+func (linkedFunctions) Send(
+	ctx context.Context, to Callee, q *apiv1.SendSignalRequest, timeout time.Duration,
 ) (id string, err error) {
 	c := ClientOf(ctx)
 	q.Namespace = c.cfg.Namespace
@@ -45,7 +45,7 @@ func sendFromStep(
 		text := fmt.Sprintf("the value has %d bytes, the limit is %d", len(q.Value), wire.MaxInline)
 		return "", Permanent(&replay.RefusedError{Code: "TOO_LARGE", Text: text})
 	default:
-		id, err = to.(Callee).sendRequest(ctx, c, q)
+		id, err = to.sendRequest(ctx, c, q)
 	}
 	if refused := (*APIError)(nil); errors.As(err, &refused) && replay.Of(ctx).GuardsMessages() {
 		// A codec may encode equal inputs differently, so a conflict then proves nothing.
@@ -64,7 +64,11 @@ func sendFromStep(
 	return id, err
 }
 
-func jobOptionsOf(to any) []byte {
+func (linkedFunctions) Refusal(code, message string) error {
+	return apiError(&apiv1.ErrorInfo{Code: code, Message: message})
+}
+
+func (linkedFunctions) JobOptions(to Callee) []byte {
 	var s submitSettings
 	for _, o := range to.(*starter).opts {
 		o.submitOption(&s)
@@ -145,7 +149,7 @@ func (e *limitError) describe(to *apiv1.TaskError) {
 	to.Details = fmt.Sprintf(`{"inbox":%q,"timeout_ms":%d}`, e.inbox, timeoutMS)
 }
 
-func readReceipt(ctx context.Context) ([]byte, error) {
+func (linkedFunctions) ReadReceipt(ctx context.Context) ([]byte, error) {
 	a := attemptOf(ctx, "Send")
 	if !a.msg.Journal.GetHasReceipts() {
 		return []byte("null"), nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"reflect"
 	"slices"
@@ -13,28 +14,43 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
-// This file implements the functions of package link, which documents them.
+// This file implements the interfaces of package link, which documents them.
+
+type (
+	linkedClients  struct{}
+	linkedWorkers  struct{}
+	linkedAttempts struct{}
+)
+
+// linkedData is nil unless the program imports package data.
+var linkedData link.Data[*Client]
 
 func init() {
-	link.Namespace = func(client any) string { return client.(*Client).cfg.Namespace }
-	link.Encode = encodeDeferred
-	link.Submit = submitDeferred
-	link.Describe = describeSubmission
-	link.Tasks = listTasks
-	link.Supervise = func(client any, s link.Supervisor) { client.(*Client).supervisor = s }
-	link.HTTPClient = func(client any) *http.Client { return client.(*Client).http }
-	link.DefaultLogger = warnings
-	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
-	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
-	link.Context = detachedContext
-	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader] }
-	link.InTask = func(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
-	link.IsPermanent = func(err error) bool { return errors.As(err, new(*permanentError)) }
-	link.LocatePanic = locatePanic
+	link.Registered = link.SDK[*Client, *Worker, Registrable, Callee, SubmitOption, AnyOption]{
+		Clients:   linkedClients{},
+		Workers:   linkedWorkers{},
+		Attempts:  linkedAttempts{},
+		Functions: linkedFunctions{},
+		SetData:   func(d link.Data[*Client]) { linkedData = d },
+	}
 }
 
-func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job, error) {
-	u := unit.(Registrable).definition()
+func (linkedClients) Namespace(c *Client) string { return c.cfg.Namespace }
+
+func (linkedClients) HTTPClient(c *Client) *http.Client { return c.http }
+
+func (linkedClients) DefaultLogger() *slog.Logger { return warnings() }
+
+func (linkedClients) ReadValue(ctx context.Context, c *Client, q *apiv1.ReadValueRequest) ([]byte, error) {
+	return c.readAll(ctx, q)
+}
+
+func (linkedClients) Unseal(c *Client, doc []byte) ([]byte, error) { return c.unseal(doc) }
+
+func (linkedClients) Encode(
+	ctx context.Context, c *Client, unit Registrable, in any, opts []SubmitOption,
+) (*apiv1.Job, error) {
+	u := unit.definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, err
@@ -54,16 +70,15 @@ func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job
 		s.deferred, s.job.Id = true, NewJobID()
 		s.job.Key = cmp.Or(s.job.Key, "outbox/"+s.job.Id)
 	})
-	all := slices.Concat(u.submitDefaults(), opts.([]SubmitOption), []SubmitOption{identify})
-	p, err := client.(*Client).prepare(ctx, RawJob{Graph: graph, Input: input}, all)
+	all := slices.Concat(u.submitDefaults(), opts, []SubmitOption{identify})
+	p, err := c.prepare(ctx, RawJob{Graph: graph, Input: input}, all)
 	if err != nil {
 		return nil, err
 	}
 	return p.job, nil
 }
 
-func submitDeferred(ctx context.Context, client any, jobs []*apiv1.Job) []link.Outcome {
-	c := client.(*Client)
+func (linkedClients) Submit(ctx context.Context, c *Client, jobs []*apiv1.Job) []link.Outcome {
 	outcomes := make([]link.Outcome, len(jobs))
 	var all []*submission
 	var positions []int
@@ -107,23 +122,29 @@ func (p *submission) mayExist() bool {
 	return o.unknown
 }
 
-func describeSubmission(unit, opts any) ([]byte, *apiv1.JobOptions, error) {
-	u := unit.(Registrable).definition()
+func (linkedClients) Describe(unit Registrable, opts []SubmitOption) ([]byte, *apiv1.JobOptions, error) {
+	u := unit.definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, nil, err
 	}
 	var s submitSettings
-	for _, o := range slices.Concat(u.submitDefaults(), opts.([]SubmitOption)) {
+	for _, o := range slices.Concat(u.submitDefaults(), opts) {
 		o.submitOption(&s)
 	}
 	graph, err = overridden(graph, s.override)
 	return graph, s.job.Options, err
 }
 
-func listTasks(unit any) (tasks []link.Task) {
-	for _, core := range unit.(Registrable).definition().cores() {
-		task := link.Task{Name: core.name, Lossy: core.lossy}
+func (linkedWorkers) Supervise(c *Client, s link.Supervisor[*Worker]) { c.supervisor = s }
+
+func (linkedWorkers) SetIsolated(w *Worker, isolated bool) { w.isolated.Store(isolated) }
+
+func (linkedWorkers) Abandon(w *Worker) { w.abandon() }
+
+func (linkedWorkers) Tasks(unit Registrable) (tasks []link.Task[Registrable]) {
+	for _, core := range unit.definition().cores() {
+		task := link.Task[Registrable]{Name: core.name, Lossy: core.lossy}
 		if core.run != nil {
 			task.Unit = handlerOf(core)
 		}
@@ -132,10 +153,24 @@ func listTasks(unit any) (tasks []link.Task) {
 	return tasks
 }
 
-// detachedContext creates an attempt that its session does not run, so the session drops its logs
+// Context creates an attempt that its session does not run, so the session drops its logs
 // and progress instead of queueing them for a stream.
-func detachedContext(ctx context.Context, worker any, task *apiv1.Assignment) context.Context {
-	a := &attempt{session: newSession(ctx, worker.(*Worker)), msg: task, fence: fenceOf(task.Fence)}
+func (linkedWorkers) Context(ctx context.Context, w *Worker, task *apiv1.Assignment) context.Context {
+	a := &attempt{session: newSession(ctx, w), msg: task, fence: fenceOf(task.Fence)}
 	a.ctx = context.WithValue(ctx, attemptKey{}, a)
 	return a.ctx
+}
+
+func (linkedAttempts) InTask(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
+
+func (linkedAttempts) InputSummary(ctx context.Context) string {
+	return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader]
+}
+
+func (linkedAttempts) IsPermanent(err error) bool { return errors.As(err, new(*permanentError)) }
+
+func (linkedAttempts) LocatePanic(ctx context.Context, place string) {
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+		a.panicPlace.Store(&place)
+	}
 }

@@ -17,7 +17,6 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
@@ -45,8 +44,8 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any, hasData bool
 	if err := decode(data, out); err != nil {
 		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
 	}
-	if link.CheckResult != nil {
-		link.CheckResult(ctx, c, c.log, id, out, hasData || hasExternal(pointee(out)))
+	if linkedData != nil {
+		linkedData.CheckResult(ctx, c, c.log, id, out, hasData || hasExternal(pointee(out)))
 	}
 	return nil
 }

@@ -42,10 +42,10 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 
 // withSummary adds the option that sends a summary of the local files in the inputs, if there are any.
 func withSummary(ctx context.Context, opts []SubmitOption, inputs any) []SubmitOption {
-	if link.SummarizeInputs == nil {
+	if linkedData == nil {
 		return opts
 	}
-	summary := link.SummarizeInputs(ctx, inputs)
+	summary := linkedData.SummarizeInputs(ctx, inputs)
 	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary }))
 }
 

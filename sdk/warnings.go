@@ -226,7 +226,7 @@ func isFailure(reason string) bool {
 // mayRunMapReduce reports whether a step has the name of one that calls mappers or reducers. Those
 // are deterministic, so their first failure usually foretells the job's, minutes later.
 func mayRunMapReduce(step string) bool {
-	importsData := link.CheckResult != nil
+	importsData := linkedData != nil
 	return importsData && slices.Contains([]string{"scan", "plan", "map", "reduce"}, path.Base(step))
 }
 

@@ -85,7 +85,7 @@ type Worker struct {
 	errs     []error
 	session  atomic.Pointer[session] // set by Run
 	parked   replay.Cache            // suspended durable functions
-	isolated atomic.Bool             // see link.SetIsolated
+	isolated atomic.Bool             // see link.Workers.SetIsolated
 
 	viewsDenied atomic.Bool // its token may not read views, so replays do not ask again
 

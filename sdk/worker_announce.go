@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // announceRetry is how often a worker offers its workflows to a cluster whose upgrade is unfinished.
@@ -22,13 +22,17 @@ const announceRetry = 10 * time.Second
 func (w *Worker) catalog() []*apiv1.Workflow {
 	var workflows, tasks []*apiv1.Workflow
 	seen := map[string]bool{} // graphs
+	var dataExample func(reflect.Type) string
+	if linkedData != nil {
+		dataExample = linkedData.ExampleOf
+	}
 	for _, u := range w.units {
-		example := jsontype.Example(u.definition().inputType(), link.ExampleOf)
+		example := jsontype.Example(u.definition().inputType(), dataExample)
 		switch def := u.definition().(type) {
 		case *taskDef:
 			tasks = append(tasks, &apiv1.Workflow{Name: def.core.name, Task: true, Example: example})
 		case *workflowDef:
-			graph, options, err := describeSubmission(u, []SubmitOption(nil))
+			graph, options, err := linkedClients{}.Describe(u, nil)
 			if err == nil && !seen[string(graph)] {
 				seen[string(graph)] = true
 				workflows = append(workflows, &apiv1.Workflow{Name: def.name, Graph: graph, Options: options, Example: example})

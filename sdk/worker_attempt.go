@@ -98,12 +98,6 @@ func (a *attempt) run() {
 	}
 }
 
-func locatePanic(ctx context.Context, place string) {
-	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
-		a.panicPlace.Store(&place)
-	}
-}
-
 // do loads the input and calls the handler. It turns a panic in the handler, or in a type's JSON
 // methods, into an error.
 func (a *attempt) do() (result []byte, err error) {

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // run is the result of a map task: one file with all its records, sorted within each bucket.
@@ -253,7 +253,7 @@ func (m *mapping) feed(ctx context.Context, from *reader) error {
 	returned := false
 	defer func() {
 		if !returned {
-			link.LocatePanic(ctx, from.location(lineBudget))
+			linked.Attempts.LocatePanic(ctx, from.location(lineBudget))
 		}
 	}()
 	err := m.records(ctx, from, from.piece.Side)

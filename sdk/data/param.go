@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Param is a parameter of mappers and reducers, also known as a side input or broadcast variable.
@@ -190,7 +190,7 @@ func (p *param) get(ctx context.Context) (any, error) {
 // noticeError records an error of Get. Only a task that ignores it succeeds and reports the notice.
 func (t *taskParams) noticeError(p *param, err error) {
 	notice.In(t.ctx).At("parameter "+p.name).Add("a mapper or reducer has ignored the error of Get: "+err.Error(), 0)
-	if !link.IsPermanent(err) {
+	if !linked.Attempts.IsPermanent(err) {
 		t.unavailable.Store(true)
 	}
 }

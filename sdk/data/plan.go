@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // split is the input of a map task.
@@ -49,7 +49,7 @@ func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
 		return p.plan(ctx, in.sourceSpec)
 	}
 	scans, err := p.listScans(ctx, in.List, in.Order)
-	if link.IsPermanent(err) || err == nil && scans == nil { // the step "plan" reports such an error
+	if linked.Attempts.IsPermanent(err) || err == nil && scans == nil { // the step "plan" reports such an error
 		return []split{}, nil
 	}
 	return scans, err

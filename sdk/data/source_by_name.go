@@ -8,18 +8,15 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // Whoever starts a job by name writes its Source as JSON, and may leave out the format.
 
-func init() {
-	link.ExampleOf = func(t reflect.Type) string {
-		if t.ConvertibleTo(reflect.TypeFor[sourceSpec]()) {
-			return `{"inputs":[{"pattern":"/path/to/files/*"}]}`
-		}
-		return ""
+func (linkedData) ExampleOf(t reflect.Type) string {
+	if t.ConvertibleTo(reflect.TypeFor[sourceSpec]()) {
+		return `{"inputs":[{"pattern":"/path/to/files/*"}]}`
 	}
+	return ""
 }
 
 // inferFormats gives a format to the inputs that have only a pattern.

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Workers may have an outdated copy of a local input. Inputs that only they have must work too, so a
@@ -33,7 +33,10 @@ const (
 	checkTimeout = 2 * time.Second
 )
 
-func init() { link.SummarizeInputs, link.CheckResult = summarizeInputs, checkResult }
+// linkedData implements link.Data.
+type linkedData struct{}
+
+func init() { linked.SetData(linkedData{}) }
 
 // summary describes the files that match a pattern.
 type summary struct {
@@ -57,9 +60,9 @@ func summarize(files []Entry) summary {
 	return summary{Files: len(files), Hash: sum.Sum64()}
 }
 
-// summarizeInputs returns the summaries of the local inputs that this machine has, by the hash of
+// SummarizeInputs returns the summaries of the local inputs that this machine has, by the hash of
 // their patterns, or "".
-func summarizeInputs(ctx context.Context, input any) string {
+func (linkedData) SummarizeInputs(ctx context.Context, input any) string {
 	timeout := checkTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = min(timeout, time.Until(deadline)/10)
@@ -89,7 +92,7 @@ func summarizeInputs(ctx context.Context, input any) string {
 func countDiffering(ctx context.Context, source sourceSpec, found [][]listedFile) (n int64) {
 	jsontype.Visit(source, func(t Stored) { n = max(n, t.Counters.InputsDiffering) })
 	var submitted map[uint64]summary
-	if json.Unmarshal([]byte(link.InputSummary(ctx)), &submitted) != nil {
+	if json.Unmarshal([]byte(linked.Attempts.InputSummary(ctx)), &submitted) != nil {
 		return n
 	}
 	for i, in := range source.Inputs {
@@ -121,8 +124,9 @@ func machineOf(path string) (name string) {
 	return name
 }
 
-// checkResult implements link.CheckResult.
-func checkResult(ctx context.Context, client any, log *slog.Logger, job string, result any, hasData bool) {
+func (linkedData) CheckResult(
+	ctx context.Context, client *sdk.Client, log *slog.Logger, job string, result any, hasData bool,
+) {
 	if files, ok := result.(*[]File); ok && len(*files) > 0 && (*files)[0].Machine != "" {
 		f := (*files)[0]
 		if _, err := os.Stat(f.name()); errors.Is(err, fs.ErrNotExist) {
@@ -133,7 +137,7 @@ func checkResult(ctx context.Context, client any, log *slog.Logger, job string, 
 		return
 	}
 	log = log.With("job", job)
-	total := familyCounters(ctx, client.(*sdk.Client), log, job, result)
+	total := familyCounters(ctx, client, log, job, result)
 	if total.InputsDiffering > 0 {
 		log.Warn("the workers' input files differ from those that the submitter saw, " +
 			"so the result may be partial or outdated; `fanfold job logs` has the patterns")

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
@@ -137,7 +137,7 @@ func (t *Stored) remove(ctx context.Context) error {
 	}
 	var caller storefiles.Caller
 	log := slog.Default()
-	if link.InTask(ctx) {
+	if linked.Attempts.InTask(ctx) {
 		caller = taskCluster
 		log = sdk.Log(ctx)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/snapshot"
 )
@@ -145,7 +146,7 @@ type checker struct {
 }
 
 func newChecker(units []sdk.Registrable) (*checker, error) {
-	functions, err := link.Functions(units)
+	functions, err := linked.Functions.ForDryRun(units)
 	if err == nil && len(functions) == 0 {
 		err = errors.New("no durable function with a body was given")
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -73,7 +73,7 @@ func (d delivery) run(ctx context.Context) (receipt, error) {
 	sum := d.x.SumOfMessage(doc)
 	for range maxUnrecorded {
 		q := &apiv1.SendSignalRequest{Name: d.signal, Value: r.Value, Key: r.key(ctx), Request: d.request, Sum: sum}
-		if r.ID, err = link.Send(ctx, d.to, q, d.timeout); !errors.Is(err, replay.ErrMessageChanged) {
+		if r.ID, err = linked.Functions.Send(ctx, d.to, q, d.timeout); !errors.Is(err, replay.ErrMessageChanged) {
 			break
 		}
 		if !d.x.MayResend() {
@@ -100,7 +100,7 @@ func (d delivery) options() []byte {
 	if d.signal != "" {
 		return nil
 	}
-	return digest(string(link.JobOptions(d.to)))
+	return digest(string(linked.Functions.JobOptions(d.to)))
 }
 
 // key returns the idempotency key of the running step's message.
@@ -116,7 +116,7 @@ func (r receipt) key(ctx context.Context) string {
 // earlierReceipt returns what the running step has sent before a rewind, or nil. A request that was
 // rejected has had no effect.
 func earlierReceipt(ctx context.Context) (r *receipt, rejected bool, err error) {
-	doc, err := link.ReadReceipt(ctx)
+	doc, err := linked.Functions.ReadReceipt(ctx)
 	if err != nil {
 		return nil, false, err
 	}

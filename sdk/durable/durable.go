@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -25,14 +25,14 @@ import (
 func Define[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)
-	link.MakeFunction(t, true)
+	linked.Functions.Define(t, true)
 	return t
 }
 
 // Declare is [Define] without a body, which [sdk.Task.Bind] supplies.
 func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	t := sdk.Declare[In, Out](name, opts...)
-	link.MakeFunction(t, true)
+	linked.Functions.Define(t, true)
 	return t
 }
 
@@ -42,7 +42,7 @@ func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out
 func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)
-	link.MakeFunction(t, false)
+	linked.Functions.Define(t, false)
 	return t
 }
 
@@ -84,7 +84,7 @@ func executionOf(ctx context.Context, what string) *replay.Execution {
 func decoder(ctx context.Context, what string, into any) replay.Decoder {
 	return func(doc []byte) error {
 		replay.Of(ctx).CheckFields(what, doc, reflect.TypeOf(into).Elem())
-		return link.DecodeValue(ctx, what, doc, into)
+		return linked.Functions.DecodeValue(ctx, what, doc, into)
 	}
 }
 
@@ -139,9 +139,11 @@ func CompensateWithKey[In, Out any](ctx context.Context, step string, task *sdk.
 	x.CompensateNext(task.Name(), step, r, input)
 }
 
-func describeCompensation(ctx context.Context, task any, name string, in any) (*apiv1.JournalRecord, *replay.Input) {
+func describeCompensation(
+	ctx context.Context, task sdk.Registrable, name string, in any,
+) (*apiv1.JournalRecord, *replay.Input) {
 	x := executionOf(ctx, "Compensate")
-	r, input, err := link.DescribeCall(ctx, task, in, []sdk.SubmitOption(nil))
+	r, input, err := linked.Functions.DescribeCall(ctx, task, in, nil)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("compensation %s: %v", name, err)})
 	}
@@ -160,11 +162,11 @@ func Continue[In any](ctx context.Context, in In) error { return continueAsNew(c
 
 func continueAsNew(ctx context.Context, typ, in any) error {
 	x := executionOf(ctx, "Continue")
-	t, want := reflect.TypeOf(typ).Elem(), link.InputType(ctx)
+	t, want := reflect.TypeOf(typ).Elem(), linked.Functions.InputType(ctx)
 	if !t.AssignableTo(want) {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("Continue got a %v, and the function's input is a %v", t, want)})
 	}
-	doc, err := link.EncodeValue(ctx, "input", want, in)
+	doc, err := linked.Functions.EncodeValue(ctx, "input", want, in)
 	if err != nil {
 		x.Fail(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -59,9 +59,9 @@ func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ..
 	return newFuture[Out](call, "")
 }
 
-func start(ctx context.Context, unit any, name string, in any, opts []sdk.SubmitOption) *replay.Entry {
+func start(ctx context.Context, unit sdk.Registrable, name string, in any, opts []sdk.SubmitOption) *replay.Entry {
 	x := executionOf(ctx, "Start")
-	r, input, err := link.DescribeCall(ctx, unit, in, opts)
+	r, input, err := linked.Functions.DescribeCall(ctx, unit, in, opts)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("call %s: %v", name, err)})
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -58,8 +58,8 @@ type message struct {
 func (m message) send(ctx context.Context) (id string, err error) {
 	x := executionOf(ctx, m.step)
 	x.RequireUpgrade(m.step)
-	input, err := link.EncodeInput(ctx, m.typ, m.value)
-	address, start, startErr := link.Address(ctx, m.to, m.signal)
+	input, err := linked.Functions.EncodeInput(ctx, m.typ, m.value)
+	address, start, startErr := linked.Functions.Address(ctx, m.to, m.signal)
 	if err := errors.Join(err, startErr); err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("%s: %v", m.step, err)})
 	}
@@ -70,7 +70,7 @@ func (m message) send(ctx context.Context) (id string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
+		return linked.Functions.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
 	}
 	var sent receipt
 	e := x.Step(ctx, m.step, replay.StepOptions{Differs: d.differs}, run, decoder(ctx, "result", &sent))
@@ -82,7 +82,7 @@ func (m message) send(ctx context.Context) (id string, err error) {
 		return sent.ID, nil
 	}
 	if code, refused := strings.CutPrefix(e.Err.Type, replay.RefusedPrefix); refused {
-		return "", fmt.Errorf("%s: %w", m.step, link.Refusal(code, e.Err.Message))
+		return "", fmt.Errorf("%s: %w", m.step, linked.Functions.Refusal(code, e.Err.Message))
 	}
 	return "", &StepError{Step: m.step, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
@@ -43,7 +43,7 @@ func StepWith[T any](ctx context.Context, name string, fn func(context.Context) 
 func stepOptions(ctx context.Context, name string, opts []sdk.AnyOption) replay.StepOptions {
 	x := executionOf(ctx, "StepWith")
 	x.RequireUpgrade("durable.StepWith")
-	o, err := link.StepOptions(opts)
+	o, err := linked.Functions.StepOptions(opts)
 	if err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("step %s: %v", name, err)})
 	}
@@ -78,7 +78,7 @@ func step(ctx context.Context, name string, opts replay.StepOptions, fn func(con
 		if err != nil {
 			return nil, err
 		}
-		return link.EncodeValue(ctx, "result", t, v)
+		return linked.Functions.EncodeValue(ctx, "result", t, v)
 	}
 	if e := x.Step(ctx, name, opts, run, decoder(ctx, "result", into)).Err; e != nil {
 		return &StepError{Step: name, Type: e.Type, Message: e.Message, Details: detailsOf(e)}

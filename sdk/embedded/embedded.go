@@ -25,7 +25,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Config configures a [Node]. The zero value of each field selects its default.
@@ -77,7 +77,7 @@ type Node struct {
 //
 // Tasks that were running when the previous process died are requeued at once.
 func Open(dir string, cfg Config) (*Node, error) {
-	cfg.Logger = cmp.Or(cfg.Logger, link.DefaultLogger())
+	cfg.Logger = cmp.Or(cfg.Logger, linked.Clients.DefaultLogger())
 	n := &Node{halted: make(chan struct{})}
 	n.life, n.end = context.WithCancelCause(context.Background())
 	n.working, n.stopWork = context.WithCancelCause(n.life)
@@ -159,7 +159,7 @@ func (n *Node) failure() error {
 }
 
 // supervise implements link.Supervisor.
-func (n *Node) supervise(ctx context.Context, worker any, run func(context.Context) error) error {
+func (n *Node) supervise(ctx context.Context, worker *sdk.Worker, run func(context.Context) error) error {
 	n.mu.Lock()
 	if n.working.Err() != nil {
 		n.mu.Unlock()
@@ -172,7 +172,7 @@ func (n *Node) supervise(ctx context.Context, worker any, run func(context.Conte
 	defer cancel()
 	defer context.AfterFunc(n.working, cancel)()
 	// A handler that outlasts Run keeps its lease only for as long as there is a node.
-	context.AfterFunc(n.life, func() { link.Abandon(worker) })
+	context.AfterFunc(n.life, func() { linked.Workers.Abandon(worker) })
 	err := run(ctx)
 	return cmp.Or(n.failure(), err)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 const (
@@ -122,7 +123,7 @@ func (n *Node) connect(cfg Config) (err error) {
 	if c.Token == "" && c.WorkerToken == "" {
 		actAsOwner(n.client, n.ownerSecret)
 	}
-	link.Supervise(n.client, n.supervise)
+	linked.Workers.Supervise(n.client, n.supervise)
 	n.dashboard = newProxy(n.network, cfg.Logger, dashboardTarget)
 	n.links = newProxy(n.network, cfg.Logger, linkTarget)
 	context.AfterFunc(n.life, n.disconnect)

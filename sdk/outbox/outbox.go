@@ -23,7 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Config configures an [Outbox]. The zero value of each field selects its default.
@@ -58,7 +58,7 @@ func New(client *sdk.Client, cfg Config) (*Outbox, error) {
 	}
 	table := `"` + strings.Replace(name, ".", `"."`, 1) + `"`
 	return &Outbox{
-		client: client, namespace: link.Namespace(client), table: table, index: `"` + m[1] + `_due"`,
+		client: client, namespace: linked.Clients.Namespace(client), table: table, index: `"` + m[1] + `_due"`,
 		insert: `INSERT INTO ` + table + ` (id, namespace, name, job) VALUES ($1, $2, $3, $4)`,
 	}, nil
 }
@@ -116,8 +116,10 @@ func EnqueuePgx[In, Out, Tag any](
 	})
 }
 
-func (o *Outbox) enqueue(ctx context.Context, unit any, name string, in any, opts []sdk.SubmitOption, insert func(...any) error) (string, error) {
-	job, err := link.Encode(ctx, o.client, unit, in, opts)
+func (o *Outbox) enqueue(
+	ctx context.Context, unit sdk.Registrable, name string, in any, opts []sdk.SubmitOption, insert func(...any) error,
+) (string, error) {
+	job, err := linked.Clients.Encode(ctx, o.client, unit, in, opts)
 	var data []byte
 	if err == nil {
 		data, err = proto.Marshal(job)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // ContextOption configures [Context].
@@ -57,5 +57,5 @@ func Context(t testing.TB, opts ...ContextOption) context.Context {
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	worker := sdk.NewWorker(NewClient(t), sdk.WorkerConfig{Name: cmp.Or(info.Worker, "test"), Logger: logger})
-	return link.Context(ctx, worker, task)
+	return linked.Workers.Context(ctx, worker, task)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/snapshot"
 )
@@ -79,7 +80,7 @@ func (h *harness) keepRun(ctx context.Context, o replay.Outcome) {
 
 // replayAll replays runs at later and later times. It needs a bubble without a cluster.
 func replayAll(ctx context.Context, units []sdk.Registrable, runs []finishedRun) error {
-	functions, err := link.Functions(units)
+	functions, err := linked.Functions.ForDryRun(units)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // Option configures [Run], [Try] and [Explore]. Different options may be given in any order.
@@ -112,9 +112,9 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 	}
 	add := func(units []sdk.Registrable, skip func(name string) bool) {
 		for _, u := range units {
-			for _, task := range link.Tasks(u) {
+			for _, task := range linked.Workers.Tasks(u) {
 				if task.Unit != nil && !skip(task.Name) {
-					all, has[task.Name] = append(all, task.Unit.(sdk.Registrable)), true
+					all, has[task.Name] = append(all, task.Unit), true
 				}
 			}
 		}

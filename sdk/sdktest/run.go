@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
 
@@ -91,7 +91,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	if err := errors.Join(s.err, loss); err != nil {
 		return result[Out]{broken: err}
 	}
-	graph, options, err := link.Describe(unit, s.submit)
+	graph, options, err := linked.Clients.Describe(unit, s.submit)
 	if err != nil {
 		return result[Out]{err: err}
 	}
@@ -165,7 +165,7 @@ func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
 		return fmt.Errorf("%s has a type that does not survive JSON: %w", unit.Name(), err)
 	}
 	for _, u := range append(s.registrables(unit), unit) {
-		for _, task := range link.Tasks(u) {
+		for _, task := range linked.Workers.Tasks(u) {
 			if task.Lossy != nil {
 				return fmt.Errorf("task %s has a type that does not survive JSON: %w", task.Name, task.Lossy)
 			}

@@ -7,28 +7,30 @@ import (
 	"reflect"
 )
 
-// Package data sets these, if the program imports it.
-var (
+// Data is what package sdk needs from package data, if the program imports it. input and result
+// are values of the application.
+type Data[Client any] interface {
 	// SummarizeInputs describes the local files that a job's input names, or returns "".
-	SummarizeInputs func(ctx context.Context, input any) string
-	// ExampleOf returns an example input for a type of that package, or "".
-	ExampleOf func(reflect.Type) string
-	// CheckResult logs the warnings about a job that an *sdk.Client has awaited. result points to its
+	SummarizeInputs(ctx context.Context, input any) string
+	// ExampleOf returns an example input for a type of package data, or "".
+	ExampleOf(t reflect.Type) string
+	// CheckResult logs the warnings about a job that a client has awaited. result points to its
 	// result, and hasData reports that its input or result can hold a source or a table.
-	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, hasData bool)
-)
+	CheckResult(ctx context.Context, c Client, log *slog.Logger, job string, result any, hasData bool)
+}
 
-// Package sdk sets these.
-var (
-	// InputSummary returns the result of SummarizeInputs for the running task's job.
-	InputSummary func(ctx context.Context) string
+// Attempts gives the tasks of package data access to the attempt that runs them.
+type Attempts interface {
 	// InTask reports whether a context is that of a task.
-	InTask func(ctx context.Context) bool
+	InTask(ctx context.Context) bool
+	// InputSummary returns the result of Data.SummarizeInputs for the running task's job.
+	InputSummary(ctx context.Context) string
 	// IsPermanent reports whether an error wraps one from sdk.Permanent.
-	IsPermanent func(err error) bool
-	// LocatePanic names the record at which a task is panicking, for the error that its worker reports.
-	LocatePanic func(ctx context.Context, place string)
-)
+	IsPermanent(err error) bool
+	// LocatePanic names the record at which a task is panicking, for the error that its worker
+	// reports.
+	LocatePanic(ctx context.Context, place string)
+}
 
 // The errors of a misconfigured data store contain one of these texts. Await logs such an error at
 // once, because the retries take minutes.

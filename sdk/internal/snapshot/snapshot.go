@@ -14,6 +14,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -123,17 +124,17 @@ func (r reader) fill(ctx context.Context, e *apiv1.JournalEntry, x *apiv1.Journa
 			return ErrChanged
 		}
 	case e.Value != nil:
-		e.Value, err = link.Unseal(r.client, e.Value)
+		e.Value, err = linked.Clients.Unseal(r.client, e.Value)
 	}
 	return err
 }
 
 func (r reader) value(ctx context.Context, q *apiv1.ReadValueRequest) ([]byte, error) {
-	doc, err := link.ReadValue(ctx, r.client, q)
+	doc, err := linked.Clients.ReadValue(ctx, r.client, q)
 	if err != nil {
 		return nil, err
 	}
-	return link.Unseal(r.client, doc)
+	return linked.Clients.Unseal(r.client, doc)
 }
 
 func (r reader) callInput(ctx context.Context, job string) ([]byte, error) {

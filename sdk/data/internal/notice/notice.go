@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 const (
@@ -41,7 +41,7 @@ func In(ctx context.Context) *Set {
 	if s, ok := ctx.Value(contextKey{}).(*Set); ok {
 		return s
 	}
-	if link.InTask(ctx) {
+	if linked.Attempts.InTask(ctx) {
 		return &Set{log: sdk.Log(ctx)}
 	}
 	return &Set{log: slog.Default()}

@@ -1,0 +1,36 @@
+package link
+
+import (
+	"context"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Workers controls workers that share a process with their cluster.
+type Workers[Client, Worker, Registrable any] interface {
+	// Supervise puts the future workers of a client under a supervisor.
+	Supervise(c Client, s Supervisor[Worker])
+	// SetIsolated tells a worker whether it is cut off from a running cluster, which a real worker
+	// cannot know. It then stops all its tasks when its lease runs out.
+	SetIsolated(w Worker, isolated bool)
+	// Abandon ends the session of a worker whose Run has returned, as the end of its process would.
+	Abandon(w Worker)
+	// Context returns a handler's context for an attempt on a worker that is not running.
+	Context(ctx context.Context, w Worker, task *apiv1.Assignment) context.Context
+	// Tasks lists the tasks of a unit, so that they can be registered one by one.
+	Tasks(unit Registrable) []Task[Registrable]
+}
+
+// Supervisor runs a worker by calling run.
+type Supervisor[Worker any] func(ctx context.Context, w Worker, run func(context.Context) error) error
+
+// EmbeddedLabel marks the workers that share a process with their node.
+const EmbeddedLabel = "fanfold.embedded"
+
+// Task is one task of a unit.
+type Task[Registrable any] struct {
+	Name string
+	Unit Registrable // this task alone; nil if it has no handler
+	// Lossy says why the task's input or result does not survive JSON; nil if they do.
+	Lossy error
+}

@@ -1,0 +1,24 @@
+// Package linked holds package sdk's implementations of the interfaces that package link documents.
+package linked
+
+import (
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+)
+
+type implementations = link.SDK[*sdk.Client, *sdk.Worker, sdk.Registrable, sdk.Callee, sdk.SubmitOption, sdk.AnyOption]
+
+// The compiler checks both sides against the interfaces. Only the type arguments are compared here,
+// when the program starts. Package sdk is imported, so it has been initialized.
+var all = link.Registered.(implementations)
+
+// The implementations of [link.Clients], [link.Workers], [link.Attempts] and [link.Functions].
+var (
+	Clients   = all.Clients
+	Workers   = all.Workers
+	Attempts  = all.Attempts
+	Functions = all.Functions
+)
+
+// SetData makes package sdk call d. It must be called during initialization.
+func SetData(d link.Data[*sdk.Client]) { all.SetData(d) }
