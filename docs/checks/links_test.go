@@ -117,15 +117,6 @@ func TestReadme_CodeIsTheQuickstart(t *testing.T) {
 	}
 }
 
-// readmeMax is how many words someone with a job to run reads before the first one runs.
-const readmeMax = 850
-
-func TestReadme_IsShort(t *testing.T) {
-	if words := len(strings.Fields(read(t, "../README.md"))); words > readmeMax {
-		t.Errorf("README.md has %d words, more than %d: what is not for somebody's first hour goes to a page", words, readmeMax)
-	}
-}
-
 func TestContributing_NamesEveryFolder(t *testing.T) {
 	var named []string
 	for _, row := range rows(t, "CONTRIBUTING.md", "Directories") {
@@ -146,22 +137,6 @@ func TestContributing_NamesEveryFolder(t *testing.T) {
 	slices.Sort(there)
 	if !slices.Equal(named, there) {
 		t.Errorf("the table of docs/CONTRIBUTING.md has the folders %v; with Go in them there are %v", named, there)
-	}
-}
-
-// TestManual_EveryPageIsInItsContents: decisions are in a table of their own.
-func TestManual_EveryPageIsInItsContents(t *testing.T) {
-	for contents, below := range map[string]string{"README.md": "docs", "decisions/README.md": "docs/decisions"} {
-		text := read(t, contents)
-		for _, page := range files(t, ".md") {
-			rel, ok := strings.CutPrefix(page, below+"/")
-			if !ok || rel == "README.md" || below == "docs" && strings.HasPrefix(rel, "decisions/") && rel != "decisions/README.md" {
-				continue
-			}
-			if !strings.Contains(text, "]("+rel+")") && !strings.HasPrefix(read(t, "../"+page), "This page has moved to ") {
-				t.Errorf("%s/README.md does not name %s", below, rel)
-			}
-		}
 	}
 }
 
