@@ -81,7 +81,7 @@ func everyCell(int) bool { return true }
 type nodeState struct {
 	name string
 	// missed are the callers whose revocation the node has missed. It serves its own old state to
-	// them, which security.md lists as an exception.
+	// them, which security-rules.md lists as an exception.
 	missed []string
 	// lacksTokens says that anyone may read its brief status, which is listed too.
 	lacksTokens bool

@@ -75,7 +75,7 @@ func (r *run) request(ctx context.Context, address, path, body, secret string) (
 type probe struct{ path, body, secret string }
 
 // probes returns calls that no node may serve. A node that is behind may still show its own state
-// to a revoked token (docs/security.md), so that token only tries to write.
+// to a revoked token (docs/reference/security-rules.md), so that token only tries to write.
 func (r *run) probes(revoked string) []probe {
 	submit := fmt.Sprintf(`{"task":%q,"input":""}`, taskName)
 	read := fmt.Sprintf(`{"id":%q,"consistency":"CONSISTENCY_STALE"}`, r.jobs.first())
