@@ -94,7 +94,9 @@ type Client struct {
 	awaits    *awaiter
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
-	supervisor link.Supervisor[*Worker] // nil unless the client is that of an embedded node
+	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client
+	// workerLabels are those that the supervisor adds to each worker.
+	workerLabels map[string]string
 
 	life        context.Context // canceled by Close
 	end         context.CancelCauseFunc

@@ -136,7 +136,10 @@ func (linkedClients) Describe(unit Registrable, opts []SubmitOption) ([]byte, *a
 	return graph, s.job.Options, err
 }
 
-func (linkedWorkers) Supervise(c *Client, s link.Supervisor[*Worker]) { c.supervisor = s }
+func (linkedWorkers) Supervise(c *Client, s link.Supervisor[*Worker], labels map[string]string) {
+	c.supervisor = s
+	c.workerLabels = labels
+}
 
 func (linkedWorkers) SetIsolated(w *Worker, isolated bool) { w.isolated.Store(isolated) }
 

@@ -16,7 +16,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -104,7 +103,8 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 		w.local = slog.New(slog.DiscardHandler)
 	}
 	if client != nil && client.supervisor != nil {
-		labels := map[string]string{link.EmbeddedLabel: "true"}
+		labels := map[string]string{}
+		maps.Copy(labels, client.workerLabels)
 		maps.Copy(labels, cfg.Labels)
 		cfg.Labels, cfg.Logger = labels, cmp.Or(cfg.Logger, client.log)
 	}

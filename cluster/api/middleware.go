@@ -63,6 +63,11 @@ func requireContentType(next http.Handler) http.Handler {
 	})
 }
 
+// VisitedHostHeader carries the host in the browser's address bar, if the application that serves the
+// dashboard cannot pass it in Host. It applies only after the check of withBrowserHosts, and a page
+// of another site cannot set it, because nodes grant no CORS preflight.
+const VisitedHostHeader = "Fanfold-Visited-Host"
+
 // wrapDashboard cancels the dashboard's GET requests when the node stops, because a live page would
 // delay the shutdown. After a panic it aborts the response, so that the browser retries instead of
 // showing half a page.
@@ -81,6 +86,10 @@ func (s *server) wrapDashboard(next http.Handler) http.Handler {
 			defer cancel()
 			defer context.AfterFunc(serving, cancel)()
 			r = r.WithContext(ctx)
+		}
+		if host := r.Header.Get(VisitedHostHeader); host != "" {
+			r = r.Clone(r.Context())
+			r.Host = host
 		}
 		if to := s.namespaceRedirect(r); to != "" {
 			w.Header().Set("Location", to)

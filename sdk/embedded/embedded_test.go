@@ -41,9 +41,11 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func open(t testing.TB, dir string) *Node {
+func open(t testing.TB, dir string) *Node { return openWith(t, dir, quiet) }
+
+func openWith(t testing.TB, dir string, cfg Config) *Node {
 	t.Helper()
-	n := must(Open(dir, quiet))
+	n := must(Open(dir, cfg))
 	t.Cleanup(func() {
 		if err := n.Close(); err != nil {
 			t.Error(err)
@@ -140,7 +142,13 @@ func TestOpen_ResumesTheTasksOfAKilledProcess(t *testing.T) {
 }
 
 func server(t testing.TB, id, dir string, join ...string) (n *cluster.Node, address string) {
-	n = must(cluster.Open(cluster.Config{NodeID: id, DataDir: dir, APIAddress: noAddress, RaftAddress: noAddress, Join: join, Logger: quiet.Logger}))
+	return serverWith(t, cluster.Config{NodeID: id, DataDir: dir, Join: join})
+}
+
+func serverWith(t testing.TB, cfg cluster.Config) (n *cluster.Node, address string) {
+	cfg.APIAddress, cfg.RaftAddress = noAddress, noAddress
+	cfg.Logger = quiet.Logger
+	n = must(cluster.Open(cfg))
 	go n.Run(context.Background())
 	t.Cleanup(func() { _ = n.Close() })
 	_, address, _ = strings.Cut(n.Status().Advertised, "/")
@@ -195,7 +203,11 @@ func TestListen_ServesOtherClients(t *testing.T) {
 
 func TestDashboard_WorksUnderAnyPath(t *testing.T) {
 	t.Parallel()
-	n, mux := open(t, t.TempDir()), http.NewServeMux()
+	worksUnderAnyPath(t, open(t, t.TempDir()))
+}
+
+func worksUnderAnyPath(t *testing.T, n *Node) {
+	mux := http.NewServeMux()
 	work(t.Context(), n.Client(), double)
 	mux.Handle("/admin/jobs/", n.Dashboard())
 	mux.Handle("/stripped/", http.StripPrefix("/stripped/", n.Dashboard()))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
@@ -49,6 +50,14 @@ func (n *network) dial(ctx context.Context, kind, address string) (net.Conn, err
 		return n.pipes.Dialer("application")(ctx, kind, address)
 	}
 	return new(net.Dialer).DialContext(ctx, kind, address)
+}
+
+// transport returns a transport that sends every request to the node.
+func (n *network) transport() http.RoundTripper {
+	protocols := new(http.Protocols)
+	protocols.SetUnencryptedHTTP2(true) // its flow control limits what a connection in memory buffers
+	dial := func(ctx context.Context, kind, _ string) (net.Conn, error) { return n.dial(ctx, kind, n.address) }
+	return &http.Transport{DialContext: dial, Protocols: protocols}
 }
 
 // close ends the connections in memory, so that the node need not wait for them.

@@ -58,6 +58,32 @@ func dashboardTarget(r *http.Request) string {
 	return ""
 }
 
+// withFinalSlash redirects from /fanfold to /fanfold/, which the dashboard's relative links need.
+// http.ServeMux does that itself, but routers such as chi pass both to the handler.
+func withFinalSlash(dashboard http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		sent, _, _ := strings.Cut(cmp.Or(r.RequestURI, r.URL.RequestURI()), "?")
+		_, name := path.Split(sent)
+		if name == "" || !isRead(r) || !mayBeMountPoint(r) || mayBeExempt(r) {
+			dashboard.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Location", "./"+name+"/") // relative, because a proxy may add a prefix
+		w.WriteHeader(http.StatusFound)
+	})
+}
+
+// mayBeMountPoint reports whether a request may be for the dashboard's prefix itself. Not every
+// router tells. A browser then gets the dashboard, while a program that asks for /fanfold/backup
+// must not get a page in place of an error.
+func mayBeMountPoint(r *http.Request) bool {
+	if r.URL.Path == "" { // all of it was stripped
+		return true
+	}
+	isRoute := strings.HasSuffix(r.Pattern, r.URL.Path)
+	return dashboardTarget(r) == "" && (isRoute || strings.Contains(r.Header.Get("Accept"), "text/html"))
+}
+
 // mayBeExempt reports whether a request may have passed the application's login as one for an
 // approval link or an asset.
 func mayBeExempt(r *http.Request) bool {

@@ -92,6 +92,7 @@ func spelling(random *rand.Rand) string {
 func strangerGets(app http.Handler, target string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	r := httptest.NewRequest("GET", target, nil)
+	r.Header.Set("Accept", "text/html")
 	if !isExempt(r.URL) {
 		w.WriteHeader(http.StatusUnauthorized)
 		return w
@@ -107,7 +108,10 @@ func isLinkPage(h http.Header) bool { return h.Get("X-Robots-Tag") == "noindex" 
 
 func TestHandlers_ServeNoPageWithoutTheLogin(t *testing.T) {
 	t.Parallel()
-	n := open(t, t.TempDir())
+	serveNoPageWithoutTheLogin(t, open(t, t.TempDir()))
+}
+
+func serveNoPageWithoutTheLogin(t *testing.T, n *Node) {
 	targets := []string{
 		"/fanfold/answer/", "/fanfold/answer/ui/jobs", "/fanfold/answer/ui%2Fjobs", "/fanfold/answer/..%2Fui%2Fjobs",
 		"/fanfold/answer/../ui/jobs", "/fanfold/ui/assets/", "/fanfold/ui/assets/ui/jobs", "/fanfold/ui/assets/../jobs",
@@ -183,6 +187,31 @@ func TestDashboard_WorksUnderPrefixesThatResembleItsPaths(t *testing.T) {
 	}
 }
 
+func TestDashboard_AddsTheFinalSlashOfItsPrefix(t *testing.T) {
+	t.Parallel()
+	h := open(t, t.TempDir()).Dashboard()
+	both := http.NewServeMux() // as chi's Mount does
+	both.Handle("/admin/fanfold", h)
+	both.Handle("/admin/fanfold/", h)
+	for name, c := range map[string]struct {
+		router http.Handler
+		accept string
+	}{
+		"pattern":  {router: both},
+		"stripped": {router: http.StripPrefix("/admin/fanfold", h)},
+		"browser":  {router: h, accept: "text/html"},
+	} {
+		site := httptest.NewServer(c.router)
+		r := must(http.NewRequest("GET", site.URL+"/admin/fanfold", nil))
+		r.Header.Set("Accept", c.accept)
+		res := must(http.DefaultClient.Do(r))
+		if status, _ := read(res, nil); status != 200 || res.Request.URL.Path != "/admin/fanfold/ui/overview" {
+			t.Errorf("%s: status %d at %s", name, status, res.Request.URL)
+		}
+		site.Close()
+	}
+}
+
 var (
 	decided = sdk.NewSignal[bool]("decided")
 	approve = sdk.NewWorkflow("approve", func(in sdk.Ref[int]) sdk.Ref[sdk.Received[bool]] {
@@ -193,7 +222,10 @@ var (
 
 func TestApprovalLinks_TakeAnAnswer(t *testing.T) {
 	t.Parallel()
-	n := open(t, t.TempDir())
+	takeAnAnswer(t, open(t, t.TempDir()))
+}
+
+func takeAnAnswer(t *testing.T, n *Node) {
 	mux := http.NewServeMux()
 	mux.Handle("/ui/admin/", n.Dashboard())
 	mux.Handle("/ui/admin/answer/", n.ApprovalLinks())
@@ -223,6 +255,9 @@ func TestApprovalLinks_TakeAnAnswer(t *testing.T) {
 	for _, create := range []func(string) string{at("/ui/admin"), at("/stripped"), fromDashboard} {
 		job := must(approve.Submit(t.Context(), n.Client(), 1))
 		link := create(job.ID())
+		if !strings.HasPrefix(link, site.URL+"/") {
+			t.Fatalf("the link %s does not lead to the application", link)
+		}
 		// The page must need no other URL: its style is inline, and its form posts to itself.
 		status, page := read(http.Get(link))
 		if !strings.Contains(page, `<form method="post">`) || !strings.Contains(page, "<style>") ||

@@ -2,9 +2,11 @@ package embedded
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"sync"
 )
 
@@ -16,18 +18,38 @@ type proxy struct {
 	shutdowns sync.Map // *http.Server to a context that ends with its Shutdown
 }
 
-func newProxy(to *network, logger *slog.Logger, target func(*http.Request) string) *proxy {
-	protocols := new(http.Protocols)
-	protocols.SetUnencryptedHTTP2(true) // its flow control limits what a connection in memory buffers
+// newProxy returns a proxy whose transport chooses the node.
+func newProxy(transport http.RoundTripper, logger *slog.Logger, target func(*http.Request) string) *proxy {
 	return &proxy{target: target, reverse: &httputil.ReverseProxy{
-		Transport: &http.Transport{DialContext: to.dial, Protocols: protocols},
+		Transport: transport,
 		ErrorLog:  slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		Rewrite: func(r *httputil.ProxyRequest) {
-			u := r.Out.URL
-			u.Scheme, u.Host, u.Path, u.RawPath = "http", to.address, target(r.In), ""
+			r.Out.URL = &url.URL{Scheme: "http", Host: noAddress, Path: target(r.In), RawQuery: r.Out.URL.RawQuery}
 			r.SetXForwarded()
+			preferSignIn(r.Out)
+		},
+		ModifyResponse: secureCookies,
+		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			logger.Debug("a visitor's request has failed", "error", err)
+			explainFailure(w, r, err)
 		},
 	}}
+}
+
+// explainFailure tells a visitor what to do. It does not reveal the nodes' addresses.
+func explainFailure(w http.ResponseWriter, r *http.Request, err error) {
+	const unavailable = "The service is temporarily unavailable. Nothing was changed. Please try again in a moment."
+	switch {
+	case errors.Is(err, errNeedsCertificate):
+		http.Error(w, err.Error(), http.StatusForbidden)
+	case errors.Is(err, errNoNode):
+		http.Error(w, unavailable, http.StatusServiceUnavailable)
+	case isRead(r):
+		http.Error(w, unavailable, http.StatusBadGateway)
+	default:
+		http.Error(w, "The connection was lost, and your request may or may not have taken effect. "+
+			"Go back and reload the page before you repeat it.", http.StatusBadGateway)
+	}
 }
 
 func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -35,16 +57,16 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
 	// The updates of an open page never end, and would hold up the application's shutdown.
 	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && r.URL.Query().Has("live") {
-		ctx, cancel := context.WithCancel(r.Context())
-		defer cancel()
 		defer context.AfterFunc(p.untilShutdown(server), cancel)()
 		// Without the server in its context, the proxy ends an interrupted response without a panic,
 		// which the application's middleware would log.
-		r = r.WithContext(context.WithValue(ctx, http.ServerContextKey, nil))
+		ctx = context.WithValue(ctx, http.ServerContextKey, nil)
 	}
-	p.reverse.ServeHTTP(w, r)
+	p.reverse.ServeHTTP(w, r.WithContext(ctx))
 }
 
 func (p *proxy) untilShutdown(server *http.Server) context.Context {

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/link"
-	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 const (
@@ -41,13 +40,14 @@ func (n *Node) start(dir string, cfg Config) (err error) {
 	if n.node, err = cluster.Open(n.nodeConfig(dir, cfg)); err != nil {
 		_ = n.network.listener.Close()
 		if errors.Is(err, cluster.ErrInUse) {
-			return fmt.Errorf("%s is already open: stop the other process, or connect to it through Config.Listen: %w", dir, cluster.ErrInUse)
+			return fmt.Errorf("%s is already open: stop the other process, "+
+				"or set Config.Listen there and Config.Connect here: %w", dir, cluster.ErrInUse)
 		}
 		return err
 	}
 	go func() { n.end(n.node.Run(n.life)) }()
 	if err = n.takeOver(dir, cfg); err == nil {
-		err = n.connect(cfg)
+		err = n.attach(cfg)
 	}
 	if err != nil {
 		n.network.close()
@@ -102,7 +102,8 @@ func (n *Node) awaitLeadership(dir string) (*engine.Engine, error) {
 	for ; n.Err() == nil; time.Sleep(5 * time.Millisecond) {
 		status := n.node.Status()
 		if len(status.Nodes) > 1 {
-			return nil, fmt.Errorf("%s belongs to a cluster of %d nodes: run it with `fanfold server`, and connect with sdk.NewClient", dir, len(status.Nodes))
+			return nil, fmt.Errorf("%s belongs to a cluster of %d nodes: run it with `fanfold server`, "+
+				"and set embedded.Config.Connect", dir, len(status.Nodes))
 		}
 		// The node corrects its address if that has changed. Until then, it would name the old one to
 		// its client.
@@ -113,7 +114,8 @@ func (n *Node) awaitLeadership(dir string) (*engine.Engine, error) {
 	return nil, n.Err()
 }
 
-func (n *Node) connect(cfg Config) (err error) {
+// attach gives the application its client and handlers for the running node.
+func (n *Node) attach(cfg Config) (err error) {
 	c := cfg.Client
 	c.Addresses, c.Dialer, c.Certificates, c.HTTPClient = []string{n.network.address}, n.network.dial, "", nil
 	c.Logger = cmp.Or(c.Logger, cfg.Logger)
@@ -123,9 +125,6 @@ func (n *Node) connect(cfg Config) (err error) {
 	if c.Token == "" && c.WorkerToken == "" {
 		actAsOwner(n.client, n.ownerSecret)
 	}
-	linked.Workers.Supervise(n.client, n.supervise)
-	n.dashboard = newProxy(n.network, cfg.Logger, dashboardTarget)
-	n.links = newProxy(n.network, cfg.Logger, linkTarget)
-	context.AfterFunc(n.life, n.disconnect)
+	n.serve(n.network.transport(), map[string]string{link.EmbeddedLabel: "true"}, cfg.Logger)
 	return nil
 }

@@ -6,10 +6,10 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Workers controls workers that share a process with their cluster.
+// Workers controls the workers of packages embedded and sdktest.
 type Workers[Client, Worker, Registrable any] interface {
-	// Supervise puts the future workers of a client under a supervisor.
-	Supervise(c Client, s Supervisor[Worker])
+	// Supervise puts the future workers of a client under a supervisor, and gives them labels.
+	Supervise(c Client, s Supervisor[Worker], labels map[string]string)
 	// SetIsolated tells a worker whether it is cut off from a running cluster, which a real worker
 	// cannot know. It then stops all its tasks when its lease runs out.
 	SetIsolated(w Worker, isolated bool)
