@@ -35,6 +35,13 @@ type Application struct {
 // commandTimeout limits the check, and the start of the workers, which may have to be compiled.
 const commandTimeout = 5 * time.Minute
 
+// connectHint is printed for a worker that has not connected after hintDelay.
+const (
+	connectHint = "it must use the addresses in FANFOLD_ADDR, as sdk.FromEnv does; " +
+		"a program that calls embedded.Open must also set Config.Connect"
+	hintDelay = 10 * time.Second
+)
+
 func (r *run) appDir() string { return filepath.Join(r.Dir, "app") }
 
 // testApplication runs the workers and the load under faults, and then the check. An interruption
@@ -67,20 +74,35 @@ func (r *run) startWorkers(ctx context.Context) error {
 		return err
 	}
 	r.Note("Starting the workers; their logs are in %s", r.Dir)
-	deadline := time.Now().Add(commandTimeout)
+	starting, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
 	for i := range r.App.Workers { // in turn, so that only the first compiles or migrates anything
 		w, err := r.startCommand(fmt.Sprint("w", i+1), r.App.Worker)
 		if err != nil {
 			return err
 		}
 		r.workers = append(r.workers, w)
-		for r.sessionsOpened(ctx) <= uint64(i) {
-			switch {
-			case w.wait(ctx, 50*time.Millisecond):
-				return errors.New("the worker command must keep running, but " + w.failure())
-			case ctx.Err() != nil || time.Now().After(deadline):
-				return fmt.Errorf("%s has not connected: it must use the addresses in FANFOLD_ADDR, as sdk.FromEnv does", w.name)
-			}
+		connected := func() bool { return r.sessionsOpened(starting) > uint64(i) }
+		if err := r.awaitWorker(starting, w, connected); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitWorker waits until a worker has connected. One that is still compiling cannot be told from
+// one that uses another cluster, so the hint comes long before the wait ends.
+func (r *run) awaitWorker(ctx context.Context, w *command, connected func() bool) error {
+	began := time.Now()
+	hint := sync.OnceFunc(func() { r.Note("Still waiting for %s to connect: %s. See %s", w.name, connectHint, w.log) })
+	for !connected() {
+		switch {
+		case w.wait(ctx, 50*time.Millisecond):
+			return errors.New("the worker command must keep running, but " + w.failure())
+		case ctx.Err() != nil:
+			return fmt.Errorf("%s has not connected: %s", w.name, connectHint)
+		case time.Since(began) >= hintDelay:
+			hint()
 		}
 	}
 	return nil
