@@ -24,7 +24,7 @@ jobs:
           - programs demo test full stray parallel
           - format lines workflows tidy tools generated vet staticcheck forwarders binary inject alerts systemd
           - python typescript ruby eslint conformance postgres
-          - proxies smoke application
+          - proxies smoke application webservice
           - race release
     steps:
       - uses: actions/checkout@v5
