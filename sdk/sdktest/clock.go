@@ -1,9 +1,13 @@
 package sdktest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // The clock of a synctest bubble starts in firstYear, cannot go back, and overflows in 2262.
@@ -39,4 +43,22 @@ func (s *script) startClock() {
 	if !s.start.IsZero() {
 		time.Sleep(time.Until(s.start))
 	}
+}
+
+// explainClock returns advice, to follow a message, if a job has failed or is held because a date
+// may be too far away. The errors themselves are stored, so they cannot name the option.
+func (s *script) explainClock(err error) string {
+	tooFar := false
+	if held, ok := errors.AsType[*replay.HeldError](err); ok {
+		tooFar = replay.IsWaitTooLong(replay.ErrorType(held.Err), held.Err.Error())
+	} else if failed, ok := errors.AsType[*sdk.JobError](err); ok {
+		kind := cmp.Or(failed.Cause, failed.Type)
+		tooFar = kind == "fanfold.BadDate" || replay.IsWaitTooLong(kind, failed.Message)
+	}
+	if !tooFar || s.realTime() {
+		return ""
+	}
+	start := cmp.Or(s.start, time.Date(firstYear, 1, 1, 0, 0, 0, 0, time.UTC))
+	return fmt.Sprintf("\nvirtual time started on %s: to start at another date, use the option sdktest.StartClockAt",
+		start.Format(time.DateOnly))
 }

@@ -44,11 +44,11 @@ func (h *harness) watchFunctions(ctx context.Context, input []byte, next sdk.Han
 	}
 	result, err := next(inner, input)
 	if held, ok := err.(*replay.HeldError); ok {
-		stack := ""
+		detail := h.script.explainClock(held)
 		if p, ok := held.Err.(*sdk.PanicError); ok {
-			stack = "\n" + string(p.Stack)
+			detail = "\n" + string(p.Stack)
 		}
-		h.abort(fmt.Errorf("%w: function %s is %v%s", errCannotFinish, sdk.Info(ctx).Task, held, stack))
+		h.abort(fmt.Errorf("%w: function %s is %v%s", errCannotFinish, sdk.Info(ctx).Task, held, detail))
 	}
 	return result, err
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -23,6 +24,19 @@ func TestRun_FailsWithTheReason(t *testing.T) {
 		},
 		"registered twice": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Register(kitPay.Bind(attemptNumber), kitPay.Bind(attemptNumber)))
+		},
+		"more than ten years\nvirtual time started on 2000-01-01": func(t *testing.T) {
+			sdktest.Run(t, sleepsUntil, dueDate)
+		},
+		"use the option sdktest.StartClockAt": func(t *testing.T) { sdktest.Run(t, delaysUntil, dueDate) },
+		"(0001-01-01T00:00:00Z): the time must be in the years 2000 to 2100": func(t *testing.T) {
+			sdktest.Run(t, readClock, dueDate, sdktest.StartClockAt(time.Time{}))
+		},
+		"(2101-03-01T09:00:00Z): the time must be": func(t *testing.T) {
+			sdktest.Run(t, readClock, dueDate, sdktest.StartClockAt(dueDate.AddDate(74, 0, 0)))
+		},
+		"cannot be combined with RealTime": func(t *testing.T) {
+			sdktest.Run(t, readClock, dueDate, sdktest.StartClockAt(dueDate), sdktest.RealTime())
 		},
 		"never reached": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Fake(kitPay, attemptNumber), sdktest.Replay("typo:crash"))

@@ -128,6 +128,9 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 			h.settle(ctx)
 		}
 	}
+	if advice := s.explainClock(r.err); advice != "" {
+		t.Logf("sdktest: %v%s", r.err, advice) // Try and Explore must pass on the job's error unchanged
+	}
 	r.broken = context.Cause(ctx)
 	abort(nil)
 	watching.Wait()

@@ -180,10 +180,18 @@ func (x *Execution) mayBeAnotherTimer(e *Entry) bool {
 	return e.name != "sleep" && !isTimeout
 }
 
+// waitTooLong ends a stored message, so it must not change.
+const waitTooLong = " is more than ten years"
+
+// IsWaitTooLong reports whether an error, given as it is stored, is that of a wait over the limit.
+func IsWaitTooLong(errorType, message string) bool {
+	return errorType == ErrorType(&MisuseError{}) && strings.HasSuffix(message, waitTooLong)
+}
+
 // milliseconds rounds up, so that no wait is too short.
 func (x *Execution) milliseconds(what string, d time.Duration) int64 {
 	if d > dag.MaxDurationMS*time.Millisecond {
-		x.Fail(&MisuseError{fmt.Sprintf("%s: %v is more than ten years", what, d)})
+		x.Fail(&MisuseError{fmt.Sprintf("%s: %v%s", what, d, waitTooLong)})
 	}
 	return int64((max(d, 0) + time.Millisecond - 1) / time.Millisecond)
 }
