@@ -23,6 +23,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/follow"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
@@ -92,6 +93,7 @@ type Client struct {
 	router    *conn.Router
 	submits   *submitter
 	awaits    *awaiter
+	feeds     follow.Feeds
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
 	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client

@@ -87,107 +87,77 @@ func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 // Status returns the job's current status. The read is linearizable.
 func (j *Job[Out]) Status(ctx context.Context) (*JobStatus, error) { return j.client.Status(ctx, j.id) }
 
-// Watch yields the job's status as it changes. See [Client.Watch].
-func (j *Job[Out]) Watch(ctx context.Context) iter.Seq2[*JobStatus, error] {
-	return j.client.Watch(ctx, j.id)
-}
-
-// Cancel cancels the job. See [Client.Cancel].
-func (j *Job[Out]) Cancel(ctx context.Context, reason string) error {
-	return j.client.Cancel(ctx, j.id, reason)
-}
-
-// Retry resumes a failed or canceled job. See [Client.Retry].
-func (j *Job[Out]) Retry(ctx context.Context) error { return j.client.Retry(ctx, j.id) }
-
-// Purge deletes the job. See [Client.Purge].
-func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx, j.id) }
-
-// Status returns a job's current status. The read is linearizable.
-func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
-	var status *JobStatus
-	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace}))
-		if err == nil {
-			status = res.Msg.Job
-		}
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("sdk: status of job %s: %w", id, err)
-	}
-	return status, nil
-}
-
-// Watch yields the job's current status and every change, up to and including the final status. It
-// survives failovers. It stops after yielding an error, including that of ctx.
+// Watch yields the job's current status and then, at most once a second, the newest one if it has
+// changed. It skips the statuses in between, and yields the final status without delay. It survives
+// failovers, after which it may repeat a status. It stops after yielding an error, including that
+// of ctx. A status includes no views: see [View.Follow].
 //
 //	for status, err := range client.Watch(ctx, id) {
 //
 //go:noinline
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, error] {
-	return c.watch(ctx, id, false)
-}
-
-// watch implements Watch. With everyChange it also yields after changes that the status does not
-// show.
-func (c *Client) watch(ctx context.Context, id string, everyChange bool) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
 		ctx, stopWatching := c.failIfUnreachable(ctx)
 		defer stopWatching()
-		w := watch{client: c, id: id, everyChange: everyChange, yield: yield}
-		for !w.over {
-			base, api := c.pick(ctx)
-			err := w.stream(ctx, api)
-			if w.over {
-				return
-			}
-			if ctx.Err() != nil {
-				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, context.Cause(ctx)))
-				return
-			}
-			v := c.classify(base, err)
-			if v.final {
-				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, v.err))
-				return
-			}
-			w.pause.wait(ctx, v)
+		w := watch{client: c, request: &apiv1.WatchJobRequest{Id: id, Namespace: c.cfg.Namespace}}
+		w.yield = func(m *apiv1.WatchJobResponse) bool { return yield(m.Job, nil) }
+		if err := w.run(ctx); err != nil {
+			yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, err))
 		}
 	}
 }
 
-// watch is the state of one Watch call across reconnects.
+// watch is the state of one WatchJob call across reconnects.
 type watch struct {
-	client *Client
-	id     string
-	yield  func(*JobStatus, error) bool
-	over   bool // the job has finished, or the caller has left the loop
-	pause  backoff
+	client  *Client
+	request *apiv1.WatchJobRequest
+	yield   func(*apiv1.WatchJobResponse) bool
+	pause   backoff
+}
 
-	everyChange bool
+// run returns nil when the job has finished or yield has returned false.
+func (w *watch) run(ctx context.Context) error {
+	for {
+		base, api := w.client.pick(ctx)
+		err := w.stream(ctx, api)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		v := w.client.classify(base, err)
+		if v.final {
+			return v.err
+		}
+		w.pause.wait(ctx, v)
+	}
 }
 
 // errStreamEnded means that a node closed a stream without an error, as it does at shutdown.
 var errStreamEnded = errors.New("the stream was ended")
 
+// stream is run for one connection.
 func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: w.id, Namespace: w.client.cfg.Namespace, EveryChange: w.everyChange}))
+	stream, err := api.WatchJob(ctx, connect.NewRequest(w.request))
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 	for stream.Receive() {
+		m := stream.Msg()
+		if err := w.addView(ctx, api, m); err != nil {
+			return err
+		}
 		w.pause.reset()
-		status := stream.Msg().Job
-		if status == nil {
+		if m.Job == nil {
 			continue // a keep-alive message
 		}
-		w.over = !w.yield(status, nil) || State(status.State).Ended()
-		if w.over {
+		if !w.yield(m) || State(m.Job.State).Ended() {
 			return nil
 		}
 	}
@@ -195,6 +165,21 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 		return errStreamEnded
 	}
 	return stream.Err()
+}
+
+// addView reads the requested view if the node has sent a status instead, as those before 0.6 do.
+func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.WatchJobResponse) error {
+	if w.request.View == "" || m.Job == nil || m.View != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readCall.timeout)
+	defer cancel()
+	q := &apiv1.ListShownRequest{Id: w.request.Id, Namespace: w.request.Namespace, Name: w.request.View}
+	res, err := api.ListShown(ctx, connect.NewRequest(q))
+	if err == nil {
+		m.View = res.Msg
+	}
+	return err
 }
 
 // chunkTimeout is how long one chunk of a result is retried before the upload starts over. The

@@ -15,6 +15,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/follow"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -245,6 +246,10 @@ func SetAttributes(ctx context.Context, all map[string]string) error {
 
 // View is queryable state that a job publishes, such as the status of an order. Publishers and
 // readers share only its name, and may be different applications.
+//
+// A view belongs to one job. A task that runs through durable.Call, or in any other child job,
+// publishes in that child, and readers of the parent do not see it. Publish from the function or
+// from a durable.Step instead, or read the child's view.
 type View[T any] struct{ name string }
 
 // NewView declares a view: queryable state of a job. It panics on an invalid name.
@@ -293,54 +298,100 @@ type Seen[T any] struct {
 
 // Read returns the view's current value in a job.
 func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
-	seen.At, _, err = c.readView(ctx, w.name, id, &seen.Value)
+	seen.At, err = c.readView(ctx, w.name, id, &seen.Value)
 	return seen, err
 }
 
-// readView decodes a view's value into the given destination, and returns when it was published and
-// its stored form.
-func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, stored []byte, err error) {
-	var all []*apiv1.Shown
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: view}))
+// readView decodes a view's value into the given destination, and returns when it was published.
+func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
+	key := follow.Key{Job: id, View: view}
+	current, err := c.fetchView(ctx, readCall, key)
+	if err == nil && current.Shown != nil {
+		at, err = c.decodeView(current.Shown, into)
+	}
+	return at, viewError(key, err)
+}
+
+func (c *Client) fetchView(ctx context.Context, p callOptions, key follow.Key) (current follow.Update, err error) {
+	q := &apiv1.ListShownRequest{Id: key.Job, Namespace: c.cfg.Namespace, Name: key.View}
+	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListShown(ctx, connect.NewRequest(q))
 		if err == nil {
-			all = res.Msg.Shown
+			current = follow.UpdateOf(res.Msg)
 		}
 		return err
 	})
-	for _, s := range all {
-		var doc []byte
-		if doc, err = c.unseal(s.Value); err == nil {
-			err = decode(doc, into)
-		}
-		at, stored = time.UnixMilli(s.AtMs), s.Value
-	}
-	if err != nil {
-		return at, stored, fmt.Errorf("sdk: view %s of job %s: %w", view, id, err)
-	}
-	return at, stored, nil
+	return current, err
 }
 
-// Follow yields the view's current value and then each new one, until the job finishes or an error
-// occurs. It may skip values that were replaced quickly, but never the last one.
+func (c *Client) decodeView(shown *apiv1.Shown, into any) (at time.Time, err error) {
+	doc, err := c.unseal(shown.Value)
+	if err == nil {
+		err = decode(bytes.Clone(doc), into) // followers share shown, and a decoder may keep its input
+	}
+	return time.UnixMilli(shown.AtMs), err
+}
+
+func viewError(key follow.Key, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("sdk: view %s of job %s: %w", key.View, key.Job, err)
+}
+
+// Follow yields the view's current value, if it has one, and then newer ones, until the job
+// finishes or an error occurs. A new value normally arrives within 100 ms.
+//
+// Follow skips a value that is replaced within 50 ms, while the body of the loop runs, or during a
+// failover. So publish the whole state each time, not what was added to it. Follow never goes back
+// to an older value, and never skips the last one. It yields nothing for a job that never publishes
+// the view, even if a child job does.
+//
+// A client uses one stream for all followers of the same view and job.
 //
 //	for seen, err := range OrderStatus.Follow(ctx, client, id) {
 func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Seen[T], error] {
 	return func(yield func(Seen[T], error) bool) {
-		var lastAt time.Time
-		var last, stored []byte // two values can be published in one millisecond
-		for _, err := range c.watch(ctx, id, true) {
+		key := follow.Key{Job: id, View: w.name}
+		var last *apiv1.Shown
+		for update, err := range c.followView(ctx, key) {
 			var seen Seen[T]
 			if err == nil {
-				seen.At, stored, err = c.readView(ctx, w.name, id, &seen.Value)
+				shown := update.Shown
+				// Two values can be published in one millisecond.
+				if shown == nil || shown.AtMs == last.GetAtMs() && bytes.Equal(shown.Value, last.GetValue()) {
+					continue
+				}
+				last = shown
+				seen.At, err = c.decodeView(shown, &seen.Value)
 			}
-			if err == nil && (seen.At.IsZero() || seen.At.Equal(lastAt) && bytes.Equal(stored, last)) {
-				continue
-			}
-			lastAt, last = seen.At, stored
-			if !yield(seen, err) || err != nil {
+			if !yield(seen, viewError(key, err)) || err != nil {
 				return
 			}
+		}
+	}
+}
+
+// followView yields the states of a view. Each follower reads the first one itself, because the
+// shared stream may be behind what its caller has already seen.
+func (c *Client) followView(ctx context.Context, key follow.Key) iter.Seq2[follow.Update, error] {
+	source := func(ctx context.Context, put func(follow.Update)) error {
+		// EveryChange is for nodes before 0.6, which do not know View.
+		q := &apiv1.WatchJobRequest{Id: key.Job, Namespace: c.cfg.Namespace, View: key.View, EveryChange: true}
+		w := watch{client: c, request: q, yield: func(m *apiv1.WatchJobResponse) bool {
+			put(follow.UpdateOf(m.View))
+			return true
+		}}
+		return w.run(ctx)
+	}
+	return func(yield func(follow.Update, error) bool) {
+		ctx, cancel := c.untilClosed(ctx)
+		defer cancel()
+		ctx, stopWatching := c.failIfUnreachable(ctx)
+		defer stopWatching()
+		current, err := c.fetchView(ctx, callOptions{timeout: conn.TryTimeout, endless: true}, key)
+		if yield(current, err) && err == nil {
+			c.feeds.Follow(ctx, key, current.Index, source)(yield)
 		}
 	}
 }

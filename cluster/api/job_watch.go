@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -11,18 +12,22 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
 	watchMin     = 50 * time.Millisecond
 	watchDefault = time.Second
+	// maxViewRate is how many messages a second the streams that follow the views of one job share.
+	// Beyond 100 streams, their interval grows from watchMin up to watchDefault.
+	maxViewRate = 2000
 )
 
 var _ = declare("WatchJob", policy{roles: authz.Read, scope: authz.Namespace})
 
 // WatchJob sends a job's status at once and after each change, at most once per interval, until the
-// job finishes.
+// job finishes. If the request names a view, it sends that instead.
 func (s *server) WatchJob(
 	ctx context.Context, req *connect.Request[apiv1.WatchJobRequest], stream *connect.ServerStream[apiv1.WatchJobResponse],
 ) error {
@@ -43,15 +48,18 @@ func (s *server) watchJob(
 	if err != nil {
 		return err
 	}
-	interval := watchDefault
-	if q.GetIntervalMs() > 0 {
-		interval = max(watchMin, time.Duration(q.GetIntervalMs())*time.Millisecond)
-	}
 	w := eng.Watch()
 	defer w.Close()
 	if err := w.Add(ctx, id); err != nil {
 		return err
 	}
+	if q.GetView() != "" {
+		if _, err := eng.ReadIndex(ctx); err != nil {
+			return err
+		}
+		return s.watchView(ctx, id, q, w, stream)
+	}
+	interval := watchInterval(q, watchDefault)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
 	keepAlive, stop := keepAlives(ctx)
@@ -87,6 +95,88 @@ func (s *server) watchJob(
 			}
 		}
 	}
+}
+
+// watchInterval returns the shortest time between two messages.
+func watchInterval(q *apiv1.WatchJobRequest, byDefault time.Duration) time.Duration {
+	if q.GetIntervalMs() <= 0 {
+		return byDefault
+	}
+	return max(watchMin, time.Duration(q.GetIntervalMs())*time.Millisecond)
+}
+
+// watchView sends a view's value until the job finishes. It reads no status and polls for no
+// progress, so it costs nothing while the job does not change. The caller has confirmed leadership;
+// later reads need not, because w wakes only after a change is committed, and fails with the term.
+func (s *server) watchView(
+	ctx context.Context, id fsm.JobID, q *apiv1.WatchJobRequest, w *engine.Waiter,
+	stream *connect.ServerStream[apiv1.WatchJobResponse],
+) error {
+	s.viewStreams.add(id, 1)
+	defer s.viewStreams.add(id, -1)
+	timer := time.NewTimer(watchMin)
+	defer timer.Stop()
+	keepAlive, stop := keepAlives(ctx)
+	defer stop()
+	idle := func() error { return stream.Send(new(apiv1.WatchJobResponse)) }
+	list := &apiv1.ListShownRequest{Id: q.GetId(), Namespace: q.GetNamespace(), Name: q.GetView()}
+	same := func(a, b *apiv1.Shown) bool { return proto.Equal(a, b) }
+	var sent *apiv1.ListShownResponse
+	for {
+		view, state, err := s.viewAndState(id, list)
+		if err != nil {
+			return err
+		}
+		if sent == nil || state.Ended() || !slices.EqualFunc(sent.GetShown(), view.GetShown(), same) {
+			sent = view
+			job := &apiv1.JobStatus{State: state.String()}
+			err := stream.Send(&apiv1.WatchJobResponse{Job: job, Index: view.GetIndex(), View: view})
+			if err != nil || state.Ended() {
+				return err
+			}
+		}
+		share := time.Duration(s.viewStreams.of(id)) * time.Second / maxViewRate
+		timer.Reset(max(watchInterval(q, watchMin), min(share, watchDefault)))
+		if _, err := untilChanged(ctx, w, timer, false, keepAlive, idle); err != nil {
+			return err
+		}
+	}
+}
+
+// viewAndState reads both at the same log index, so that a final state comes with the last value.
+func (s *server) viewAndState(id fsm.JobID, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse, fsm.JobState, error) {
+	v := s.host.Machine().View()
+	defer v.Close()
+	view, err := listShown(v, q)
+	if err != nil {
+		return nil, 0, err
+	}
+	_, state, err := v.JobHead(id)
+	return view, state, err
+}
+
+// streamCounts counts open streams by job. The zero value is ready to use.
+type streamCounts struct {
+	mu    sync.Mutex // guards byJob
+	byJob map[fsm.JobID]int
+}
+
+func (c *streamCounts) add(id fsm.JobID, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byJob == nil {
+		c.byJob = map[fsm.JobID]int{}
+	}
+	c.byJob[id] += n
+	if c.byJob[id] == 0 {
+		delete(c.byJob, id)
+	}
+}
+
+func (c *streamCounts) of(id fsm.JobID) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byJob[id]
 }
 
 // hasRunningStep reports whether a task step of the job is running. Its progress is not part of the

@@ -86,6 +86,9 @@ type Config struct {
 	// TokensNoted reports whether the cluster is known to have tokens, even if this node's state lacks
 	// them. Default: never.
 	TokensNoted func() bool
+	// UntilFirstToken is for tests under virtual time. It is done once the node has heard of a token.
+	// Until then, streams do not poll for one. Default: they always do.
+	UntilFirstToken context.Context
 	// MayForwardUnchecked reports whether it is safe to send the node at an address a call whose caller
 	// this node could not check. It may ask that node. Default: always.
 	MayForwardUnchecked func(ctx context.Context, address string) bool
@@ -107,6 +110,8 @@ type server struct {
 	jobs    *jobindex.Index
 	census  problems.Paced[[]*fsm.RouteCensus]
 	auth    *authz.Authenticator
+
+	viewStreams streamCounts
 
 	backupMS atomic.Int64 // when it last served a backup
 }
@@ -217,6 +222,7 @@ func (s *server) authenticator() *authz.Authenticator {
 		OwnerSecret:  s.cfg.OwnerSecret,
 		Now:          s.cfg.Now,
 		TokensNoted:  s.cfg.TokensNoted,
+		Tokenless:    s.cfg.UntilFirstToken,
 		Public:       func(r *http.Request) bool { return needsNoToken(r, pages) },
 		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) || s.isLivePage(r) },
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },

@@ -1874,7 +1874,10 @@ type WatchJobRequest struct {
 	Namespace  string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	IntervalMs int64                  `protobuf:"varint,3,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
 	// Also send the status after a change that it does not show, such as a published view.
-	EveryChange   bool `protobuf:"varint,4,opt,name=every_change,json=everyChange,proto3" json:"every_change,omitempty"`
+	EveryChange bool `protobuf:"varint,4,opt,name=every_change,json=everyChange,proto3" json:"every_change,omitempty"`
+	// Follow this view instead of the status: send its value at once, when it has changed, and when
+	// the job finishes. The default interval is then 50 ms. A node before 0.6 ignores this field.
+	View          string `protobuf:"bytes,5,opt,name=view,proto3" json:"view,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1937,10 +1940,18 @@ func (x *WatchJobRequest) GetEveryChange() bool {
 	return false
 }
 
+func (x *WatchJobRequest) GetView() string {
+	if x != nil {
+		return x.View
+	}
+	return ""
+}
+
 type WatchJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           *JobStatus             `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Job           *JobStatus             `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"` // when following a view, only its state is set
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	View          *ListShownResponse     `protobuf:"bytes,3,opt,name=view,proto3" json:"view,omitempty"` // set when following a view; its list is empty until that is published
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1987,6 +1998,13 @@ func (x *WatchJobResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *WatchJobResponse) GetView() *ListShownResponse {
+	if x != nil {
+		return x.View
+	}
+	return nil
 }
 
 type CancelJobRequest struct {
@@ -7357,16 +7375,18 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	" \x01(\v2\x14.fanfold.v1.ProgressR\bprogress\x12\x1f\n" +
 	"\vsaved_bytes\x182 \x01(\x04R\n" +
 	"savedBytes\x12'\n" +
-	"\x05fence\x183 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\"\x83\x01\n" +
+	"\x05fence\x183 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\"\x97\x01\n" +
 	"\x0fWatchJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vinterval_ms\x18\x03 \x01(\x03R\n" +
 	"intervalMs\x12!\n" +
-	"\fevery_change\x18\x04 \x01(\bR\veveryChange\"Q\n" +
+	"\fevery_change\x18\x04 \x01(\bR\veveryChange\x12\x12\n" +
+	"\x04view\x18\x05 \x01(\tR\x04view\"\x84\x01\n" +
 	"\x10WatchJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"X\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x121\n" +
+	"\x04view\x18\x03 \x01(\v2\x1d.fanfold.v1.ListShownResponseR\x04view\"X\n" +
 	"\x10CancelJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
@@ -8083,168 +8103,168 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*Activity)(nil),                   // 92: fanfold.v1.Activity
 	(*Progress)(nil),                   // 93: fanfold.v1.Progress
 	(*Fence)(nil),                      // 94: fanfold.v1.Fence
-	(*LogLine)(nil),                    // 95: fanfold.v1.LogLine
-	(*Value)(nil),                      // 96: fanfold.v1.Value
-	(*JournalStep)(nil),                // 97: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 98: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 99: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 100: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 101: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 102: fanfold.v1.Queue
-	(*ListJobsRequest)(nil),            // 103: fanfold.v1.ListJobsRequest
-	(*CountJobsRequest)(nil),           // 104: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 105: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 106: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 107: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 108: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 109: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 110: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 111: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 112: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 113: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 114: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 115: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 116: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 117: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 118: fanfold.v1.GetWorkflowRequest
-	(*DeleteWorkflowRequest)(nil),      // 119: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 120: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 121: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 122: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 123: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 124: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 125: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 126: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 127: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 128: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 129: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 130: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 131: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 132: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 133: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 134: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 135: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 136: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 137: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 138: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 139: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 140: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 141: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 142: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 143: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 144: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 145: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 146: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 147: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 148: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 149: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 150: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 151: fanfold.v1.ListRedrivesRequest
-	(*StartBulkRequest)(nil),           // 152: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 153: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 154: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 155: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 156: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 157: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 158: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 159: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 160: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 161: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 162: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 163: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 164: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 165: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 166: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 167: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 168: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 169: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 170: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 171: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 172: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 173: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 174: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 175: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 176: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 177: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 178: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 179: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 180: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 181: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 182: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 183: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 184: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 185: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 186: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 187: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 188: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 189: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 190: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 191: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 192: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 193: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 194: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 195: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 196: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 197: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 198: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 199: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 200: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 201: fanfold.v1.GetWorkflowResponse
-	(*DeleteWorkflowResponse)(nil),     // 202: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 203: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 204: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 205: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 206: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 207: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 208: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 209: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 210: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 211: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 212: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 213: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 214: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 215: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 216: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 217: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 218: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 219: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 220: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 221: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 222: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 223: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 224: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 225: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 226: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 227: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 228: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 229: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 230: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 231: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 232: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 233: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 234: fanfold.v1.ListRedrivesResponse
-	(*StartBulkResponse)(nil),          // 235: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 236: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 237: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 238: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 239: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 240: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 241: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 242: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 243: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 244: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 245: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 246: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 247: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 248: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 249: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 250: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 251: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 252: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 253: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 254: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 255: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 256: fanfold.v1.ListShownResponse
+	(*ListShownResponse)(nil),          // 95: fanfold.v1.ListShownResponse
+	(*LogLine)(nil),                    // 96: fanfold.v1.LogLine
+	(*Value)(nil),                      // 97: fanfold.v1.Value
+	(*JournalStep)(nil),                // 98: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 99: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 100: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 101: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 102: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 103: fanfold.v1.Queue
+	(*ListJobsRequest)(nil),            // 104: fanfold.v1.ListJobsRequest
+	(*CountJobsRequest)(nil),           // 105: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 106: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 107: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 108: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 109: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 110: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 111: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 112: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 113: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 114: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 115: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 116: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 117: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 118: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 119: fanfold.v1.GetWorkflowRequest
+	(*DeleteWorkflowRequest)(nil),      // 120: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 121: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 122: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 123: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 124: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 125: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 126: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 127: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 128: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 129: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 130: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 131: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 132: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 133: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 134: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 135: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 136: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 137: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 138: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 139: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 140: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 141: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 142: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 143: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 144: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 145: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 146: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 147: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 148: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 149: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 150: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 151: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 152: fanfold.v1.ListRedrivesRequest
+	(*StartBulkRequest)(nil),           // 153: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 154: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 155: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 156: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 157: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 158: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 159: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 160: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 161: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 162: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 163: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 164: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 165: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 166: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 167: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 168: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 169: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 170: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 171: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 172: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 173: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 174: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 175: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 176: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 177: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 178: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 179: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 180: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 181: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 182: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 183: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 184: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 185: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 186: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 187: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 188: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 189: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 190: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 191: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 192: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 193: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 194: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 195: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 196: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 197: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 198: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 199: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 200: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 201: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 202: fanfold.v1.GetWorkflowResponse
+	(*DeleteWorkflowResponse)(nil),     // 203: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 204: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 205: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 206: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 207: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 233: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 234: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 235: fanfold.v1.ListRedrivesResponse
+	(*StartBulkResponse)(nil),          // 236: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 237: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 238: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 239: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 240: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 241: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 242: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 243: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 244: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 245: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 246: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 247: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 248: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 249: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 250: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 251: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 252: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 253: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 254: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 255: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 256: fanfold.v1.KnownJobsResponse
 	(*ListSavedResponse)(nil),          // 257: fanfold.v1.ListSavedResponse
 	(*ListJournalResponse)(nil),        // 258: fanfold.v1.ListJournalResponse
 	(*ListLogsResponse)(nil),           // 259: fanfold.v1.ListLogsResponse
@@ -8290,304 +8310,305 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	93,  // 27: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
 	94,  // 28: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	12,  // 29: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	35,  // 30: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	52,  // 31: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	89,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	40,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	43,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	93,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	41,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	39,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	50,  // 38: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	41,  // 39: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
-	40,  // 40: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	94,  // 41: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	36,  // 42: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	94,  // 43: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	94,  // 44: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	94,  // 45: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	35,  // 46: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	95,  // 47: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	94,  // 48: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	41,  // 49: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 50: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	83,  // 51: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	94,  // 52: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	35,  // 53: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	96,  // 54: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	44,  // 55: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 56: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	97,  // 57: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	88,  // 58: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	51,  // 59: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	46,  // 60: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	47,  // 61: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	48,  // 62: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	49,  // 63: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	94,  // 64: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	94,  // 65: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	35,  // 66: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	84,  // 67: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 68: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	98,  // 69: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	94,  // 70: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	94,  // 71: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	94,  // 72: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	35,  // 73: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	51,  // 74: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 75: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	96,  // 76: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	99,  // 77: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	96,  // 78: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	88,  // 79: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	100, // 80: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	99,  // 81: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	89,  // 82: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	55,  // 83: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 84: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 85: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 86: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	85,  // 87: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 88: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	101, // 89: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	89,  // 90: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	102, // 91: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	67,  // 92: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	68,  // 93: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	59,  // 94: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	60,  // 95: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	63,  // 96: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	64,  // 97: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	62,  // 98: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	65,  // 99: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
-	66,  // 100: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	0,   // 101: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 102: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 103: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 104: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	15,  // 105: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	103, // 106: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	104, // 107: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	105, // 108: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	106, // 109: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	107, // 110: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	18,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	108, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	109, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	110, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	111, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	112, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	113, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	114, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	115, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	116, // 124: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	117, // 125: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	118, // 126: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	119, // 127: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	120, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	121, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	122, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	123, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	53,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	56,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	58,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	69,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	71,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	73,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	75,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	77,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	79,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	124, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	125, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	126, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	127, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	128, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	129, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	130, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	131, // 156: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	132, // 157: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	133, // 158: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	134, // 159: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	135, // 160: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	136, // 161: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	137, // 162: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	138, // 163: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	139, // 164: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	140, // 165: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	141, // 166: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	142, // 167: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	143, // 168: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	144, // 169: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	145, // 170: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	146, // 171: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	147, // 172: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	148, // 173: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	149, // 174: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	150, // 175: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	151, // 176: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	152, // 177: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	153, // 178: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	154, // 179: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	155, // 180: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	156, // 181: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	157, // 182: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	158, // 183: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	159, // 184: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	160, // 185: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	161, // 186: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	162, // 187: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	163, // 188: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	164, // 189: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	165, // 190: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	166, // 191: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	167, // 192: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	168, // 193: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	169, // 194: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	170, // 195: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	171, // 196: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	172, // 197: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	173, // 198: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	174, // 199: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	175, // 200: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	176, // 201: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	177, // 202: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	178, // 203: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	179, // 204: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	180, // 205: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	181, // 206: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	182, // 207: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	183, // 208: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	184, // 209: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	185, // 210: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	186, // 211: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 212: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 213: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 214: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 215: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 216: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	17,  // 217: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	187, // 218: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	188, // 219: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	189, // 220: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	190, // 221: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	19,  // 222: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 223: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 224: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 225: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	191, // 226: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 227: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	192, // 228: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	193, // 229: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	194, // 230: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	195, // 231: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	196, // 232: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	197, // 233: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	198, // 234: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	199, // 235: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	200, // 236: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	201, // 237: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	202, // 238: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	203, // 239: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	204, // 240: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	205, // 241: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 242: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	206, // 243: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 244: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 245: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 246: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 247: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 248: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 249: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 250: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	54,  // 251: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	57,  // 252: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	61,  // 253: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	70,  // 254: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	72,  // 255: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	74,  // 256: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	76,  // 257: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	78,  // 258: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	80,  // 259: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	207, // 260: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	208, // 261: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	209, // 262: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	210, // 263: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	211, // 264: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	212, // 265: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	213, // 266: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	214, // 267: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	215, // 268: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	216, // 269: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	217, // 270: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	218, // 271: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	219, // 272: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	220, // 273: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	221, // 274: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	222, // 275: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	223, // 276: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	224, // 277: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	225, // 278: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	226, // 279: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	227, // 280: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	228, // 281: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	229, // 282: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	230, // 283: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	231, // 284: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	232, // 285: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	233, // 286: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	234, // 287: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	235, // 288: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	236, // 289: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	237, // 290: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	238, // 291: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	239, // 292: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	240, // 293: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	241, // 294: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	242, // 295: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	243, // 296: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	244, // 297: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	245, // 298: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	246, // 299: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	247, // 300: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	248, // 301: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	249, // 302: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	250, // 303: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	251, // 304: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	252, // 305: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	253, // 306: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	254, // 307: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	255, // 308: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	256, // 309: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	257, // 310: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	258, // 311: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	259, // 312: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	260, // 313: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	261, // 314: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	262, // 315: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	263, // 316: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	264, // 317: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	265, // 318: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	266, // 319: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	267, // 320: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	268, // 321: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	269, // 322: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	212, // [212:323] is the sub-list for method output_type
-	101, // [101:212] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	95,  // 30: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
+	35,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	52,  // 32: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	89,  // 33: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	40,  // 34: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	43,  // 35: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	93,  // 36: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	41,  // 37: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	39,  // 38: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	50,  // 39: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	41,  // 40: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	40,  // 41: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	94,  // 42: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	36,  // 43: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	94,  // 44: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	94,  // 45: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	94,  // 46: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	35,  // 47: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	96,  // 48: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	94,  // 49: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	41,  // 50: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 51: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	83,  // 52: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	94,  // 53: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	35,  // 54: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	97,  // 55: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	44,  // 56: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 57: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	98,  // 58: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	88,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	51,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	46,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	47,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	48,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	49,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	94,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	94,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	35,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	84,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	99,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	94,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	94,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	94,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	35,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	51,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	97,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	100, // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	97,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	88,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	101, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	100, // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	89,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	55,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	85,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	102, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	89,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	103, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	67,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	68,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	59,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	60,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	63,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	64,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	62,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	65,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	66,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	0,   // 102: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 103: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 104: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 105: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	15,  // 106: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	104, // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	105, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	106, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	107, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	108, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	18,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	109, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	110, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	111, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	112, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	113, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	114, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	115, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	116, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	117, // 125: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	118, // 126: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	119, // 127: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	120, // 128: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	121, // 129: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	122, // 130: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	123, // 131: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 132: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	124, // 133: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 134: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 135: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 136: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 137: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 138: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 139: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 140: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	53,  // 141: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	56,  // 142: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	58,  // 143: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	69,  // 144: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	71,  // 145: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	73,  // 146: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	75,  // 147: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	77,  // 148: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	79,  // 149: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	125, // 150: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	126, // 151: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	127, // 152: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	128, // 153: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	129, // 154: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	130, // 155: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	131, // 156: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	132, // 157: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	133, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	134, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	135, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	136, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	137, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	138, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	139, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	140, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	141, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	142, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	143, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	144, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	145, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	146, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	147, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	148, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	149, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	150, // 175: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	151, // 176: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	152, // 177: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	153, // 178: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	154, // 179: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	155, // 180: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	156, // 181: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	157, // 182: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	158, // 183: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	159, // 184: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	160, // 185: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	161, // 186: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	162, // 187: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	163, // 188: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	164, // 189: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	165, // 190: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	166, // 191: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	167, // 192: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	168, // 193: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	169, // 194: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	170, // 195: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	171, // 196: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	172, // 197: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	173, // 198: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	174, // 199: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	175, // 200: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	176, // 201: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	177, // 202: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	178, // 203: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	179, // 204: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	180, // 205: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	181, // 206: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	182, // 207: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	183, // 208: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	184, // 209: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	185, // 210: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	186, // 211: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	187, // 212: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 213: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 214: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 215: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 216: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 217: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	17,  // 218: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	188, // 219: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	189, // 220: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	190, // 221: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	191, // 222: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	19,  // 223: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 224: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 225: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 226: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	192, // 227: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 228: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	193, // 229: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	194, // 230: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	195, // 231: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	196, // 232: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	197, // 233: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	198, // 234: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	199, // 235: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	200, // 236: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	201, // 237: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	202, // 238: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	203, // 239: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	204, // 240: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	205, // 241: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	206, // 242: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 243: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	207, // 244: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 245: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 246: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 247: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 248: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 249: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 250: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 251: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	54,  // 252: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	57,  // 253: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	61,  // 254: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	70,  // 255: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	72,  // 256: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	74,  // 257: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	76,  // 258: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	78,  // 259: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	80,  // 260: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	208, // 261: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	209, // 262: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	210, // 263: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	211, // 264: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	212, // 265: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	213, // 266: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	214, // 267: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	215, // 268: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	216, // 269: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	217, // 270: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	218, // 271: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	219, // 272: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	220, // 273: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	221, // 274: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	222, // 275: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	223, // 276: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	224, // 277: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	225, // 278: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	226, // 279: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	227, // 280: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	228, // 281: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	229, // 282: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	230, // 283: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	231, // 284: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	232, // 285: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	233, // 286: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	234, // 287: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	235, // 288: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	236, // 289: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	237, // 290: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	238, // 291: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	239, // 292: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	240, // 293: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	241, // 294: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	242, // 295: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	243, // 296: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	244, // 297: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	245, // 298: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	246, // 299: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	247, // 300: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	248, // 301: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	249, // 302: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	250, // 303: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	251, // 304: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	252, // 305: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	253, // 306: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	254, // 307: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	255, // 308: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	256, // 309: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	95,  // 310: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	257, // 311: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	258, // 312: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	259, // 313: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	260, // 314: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	261, // 315: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	262, // 316: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	263, // 317: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	264, // 318: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	265, // 319: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	266, // 320: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	267, // 321: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	268, // 322: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	269, // 323: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	213, // [213:324] is the sub-list for method output_type
+	102, // [102:213] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"context"
 	"crypto/subtle"
 	"net/http"
 	"strings"
@@ -24,6 +25,8 @@ type Authenticator struct {
 	// TokensNoted reports whether the cluster is known to have tokens. It matters only
 	// while this node's state has none.
 	TokensNoted func() bool
+	// Tokenless is api.Config.UntilFirstToken. It may be nil.
+	Tokenless context.Context
 	// Public reports whether a request needs no authentication.
 	Public func(*http.Request) bool
 	// Stream reports whether a request can stay open indefinitely.
@@ -62,6 +65,8 @@ type admission struct {
 	// valid reports whether the caller would still be admitted. It is nil if that cannot change
 	// during the request.
 	valid func() bool
+	// assured, unless nil, is done as soon as valid may return false.
+	assured context.Context
 }
 
 // Wrap returns a handler that authenticates each request, checks its role, and passes it to next
@@ -86,7 +91,7 @@ func (s *Authenticator) Wrap(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		serveWhileValid(next, w, r, in.valid)
+		serveWhileValid(next, w, r, in)
 	})
 }
 
@@ -154,7 +159,7 @@ func (s *Authenticator) untilFirstToken(q request, actor *Actor) admission {
 	if !s.Stream(q.Request) {
 		return admission{actor: actor}
 	}
-	return admission{actor: actor, valid: s.hasNoTokens}
+	return admission{actor: actor, valid: s.hasNoTokens, assured: s.Tokenless}
 }
 
 // byToken admits the holder of a token. problem is shown above the sign-in form, if that is needed.

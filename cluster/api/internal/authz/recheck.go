@@ -44,7 +44,7 @@ func (s *Authenticator) stillHolds(a *Actor) bool {
 
 // serveWhileValid serves a request, and cancels it when its caller would no longer be admitted.
 // Worker streams can last for days.
-func serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, valid func() bool) {
+func serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, in admission) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	var mu sync.Mutex // guards over and timer, and keeps check from using w after the call
@@ -55,7 +55,8 @@ func serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, 
 		defer mu.Unlock()
 		switch {
 		case over:
-		case valid():
+		case in.assured != nil && in.assured.Err() == nil: // the timer is restarted below
+		case in.valid():
 			timer.Reset(recheckInterval)
 		default:
 			cancel()
@@ -65,6 +66,11 @@ func serveWhileValid(next http.Handler, w http.ResponseWriter, r *http.Request, 
 	mu.Lock()
 	timer = time.AfterFunc(recheckInterval, check)
 	mu.Unlock()
+	if in.assured != nil {
+		began := time.Now()
+		resume := func() { timer.Reset(recheckInterval - time.Since(began)%recheckInterval) }
+		defer context.AfterFunc(in.assured, resume)()
+	}
 	defer func() {
 		mu.Lock()
 		defer mu.Unlock()
