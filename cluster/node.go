@@ -51,7 +51,7 @@ type Node struct {
 	memory        *capacity.Memory
 	http          *http.Client // for this node's own calls; adds its token
 	forwarding    *http.Client // for calls on behalf of others; shares the connections of http
-	tokens        tokenNote
+	tokens        *tokenNote
 	secure        *transport.TLS // nil: without TLS
 	dialed        transport.Dialed
 	hashes        recentHashes
@@ -136,7 +136,7 @@ func Open(cfg Config) (*Node, error) {
 		memory:         capacity.NewMemory(cfg.plan()),
 		diskChanged:    make(chan struct{}, 1),
 		peerClosed:     make(chan struct{}, 1),
-		tokens:         tokenNote{recheck: make(chan struct{}, 1)},
+		tokens:         newTokenNote(cfg),
 		exited:         make(chan struct{}),
 		ended:          make(chan struct{}),
 	}
@@ -228,6 +228,7 @@ func (n *Node) apiConfig() api.Config {
 
 		OwnerSecret:         n.cfg.OwnerSecret,
 		TokensNoted:         n.tokens.set.Load,
+		UntilFirstToken:     n.tokens.untilFirst,
 		MayForwardUnchecked: n.mayForwardUnchecked,
 	}
 }

@@ -22,6 +22,17 @@ type tokenNote struct {
 	set     atomic.Bool   // every request reads it, so it must not wait for the disk
 	overdue atomic.Bool   // the node has had the note but no tokens for two checks in a row
 	recheck chan struct{} // capacity 1: the state may have lost its last token
+
+	untilFirst context.Context // done once the note has been set; nil without Config.Calm
+	noteFirst  context.CancelFunc
+}
+
+func newTokenNote(cfg Config) *tokenNote {
+	note := &tokenNote{recheck: make(chan struct{}, 1), noteFirst: func() {}}
+	if cfg.Calm != nil { // a test may sleep for years of virtual time
+		note.untilFirst, note.noteFirst = context.WithCancel(context.Background())
+	}
+	return note
 }
 
 // tokenProbeInterval is how often a node without tokens asks for them while it may be behind.
@@ -140,6 +151,9 @@ func (n *Node) noteTokens(exist bool) {
 	n.tokens.mu.Lock()
 	defer n.tokens.mu.Unlock()
 	exist = exist || n.Machine().Tokens() != nil
+	if exist {
+		n.tokens.noteFirst()
+	}
 	if n.tokens.set.Swap(exist) && !exist {
 		n.logger.Warn("AUTHENTICATION IS OFF: the last token was revoked, so every caller is an admin; " +
 			"create a token with `fanfold token create NAME --role admin`")

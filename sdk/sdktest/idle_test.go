@@ -2,39 +2,79 @@ package sdktest_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"runtime/metrics"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// switches returns how often a goroutine of this process has been scheduled.
+// switches estimates how often a goroutine of this process has been scheduled.
 func switches() (n uint64) {
 	sample := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
 	metrics.Read(sample)
 	for _, c := range sample[0].Value.Float64Histogram().Counts {
 		n += c
 	}
-	return n
+	return 8 * n // the runtime records one in eight
 }
 
-// An idle cluster does almost no work, so a test can cover days of virtual time.
+// An idle cluster does almost no work, so a test can cover years of virtual time.
 func TestCluster_DaysCostNothing(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			c := sdktest.NewCluster(t, nodes)
 			c.StartWorker(sdk.WorkerConfig{}, slowSquare)
+			const days = 30
+			job := must(slowSquare.Submit(t.Context(), c.Client(), 3, sdk.RunIn((days+1)*24*time.Hour)))(t)
+			var waiting sync.WaitGroup
+			defer waiting.Wait()
+			waiting.Go(func() { _, _ = job.Await(t.Context()) })
+			waiting.Go(func() {
+				for _, err := range counted.Follow(t.Context(), c.Client(), job.ID()) {
+					t.Errorf("the follower got a value or an error: %v", err)
+				}
+			})
+			time.Sleep(time.Hour) // unused connections close
 			before := switches()
-			days := sdktest.Sized[uint64](1, 3)
-			time.Sleep(time.Duration(days) * 24 * time.Hour)
-			if n := switches() - before; n > 250_000*days*uint64(nodes)/3 { // about one per second and node
-				t.Errorf("%d nodes: goroutines were woken %d times in %d days without work", nodes, n, days)
+			time.Sleep(days * 24 * time.Hour)
+			n := (switches() - before) / days
+			t.Logf("%d nodes: %d wake-ups a day", nodes, n)
+			if n > 1440 {
+				t.Error("that is more than one a minute")
 			}
 		})
 	}
+}
+
+// A stream without a token ends on time, although it has not polled for tokens for a day.
+func TestCluster_AfterAQuietDayTheFirstTokenEndsStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		job := must(slowSquare.Submit(t.Context(), c.Client(), 3))(t)
+		api := must(c.Client().At("node1:7400"))(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+6*time.Second)
+		defer cancel()
+		stream := must(api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: job.ID()})))(t)
+		defer stream.Close()
+		time.Sleep(24*time.Hour + time.Second)
+		created := time.Now()
+		hash := sha256.Sum256([]byte("secret"))
+		token := &apiv1.CreateTokenRequest{Name: "first", Role: "admin", Sha256: hash[:]}
+		must(api.CreateToken(ctx, connect.NewRequest(token)))(t)
+		for stream.Receive() {
+		}
+		if took := time.Since(created); took != 4*time.Second {
+			t.Errorf("the stream ended after %v, not at its next check: %v", took, stream.Err())
+		}
+	})
 }
 
 // Failover takes its usual time, although Raft's own timeouts are a day long.

@@ -61,9 +61,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 	cfg := cluster.Config{
 		NodeID: n.peer.ID, DataDir: "/data", FS: n.disk, Peers: n.peers,
 		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaseTimeout: timeout / 2,
-		OpenLogs: func(string) (cluster.LogStores, error) {
-			return cluster.LogStores{Log: n.log, Stable: n.log, Close: func() error { return nil }}, nil
-		},
+		OpenLogs:      n.openLogs,
 		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n), nil },
 		APIListener:   listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
@@ -84,6 +82,15 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		cfg.Calm = n.cluster.net.Calm
 	}
 	return cfg
+}
+
+func (n *node) openLogs(string) (cluster.LogStores, error) {
+	stores := cluster.LogStores{Log: n.log, Stable: n.log, Close: func() error { return nil }}
+	if n.cluster.virtual {
+		quiet := quietStore{raftStore: n.log, written: n.cluster.raftWrote}
+		stores.Log, stores.Stable = quiet, quiet
+	}
+	return stores, nil
 }
 
 // current returns the running instance, or nil.

@@ -14,6 +14,13 @@ import (
 // leaderLease is how long a leader lasts without a majority, as in production.
 const leaderLease = 250 * time.Millisecond
 
+// The waits below end after a while, in case they have missed an event: after settlePause, and
+// once that has passed without news, after quietPause.
+const (
+	settlePause = time.Minute
+	quietPause  = 6 * time.Hour // less than the leader's lease in node.config
+)
+
 // raftTransport is a node's Raft transport under virtual time.
 //
 // Raft sends about thirty heartbeats a second, on which a test that covers three days would spend
@@ -30,7 +37,8 @@ type raftTransport struct {
 
 	mu    sync.Mutex // guards what follows
 	acked map[raft.ServerID]position
-	lost  map[raft.ServerID]bool // followers whose last RPC failed
+	quiet map[raft.ServerID]position // at which waitForNews last timed out
+	lost  map[raft.ServerID]bool     // followers whose last RPC failed
 }
 
 // position is the state of the leader's log that a follower last acknowledged.
@@ -73,12 +81,15 @@ func responseHeader(id raft.ServerID, request raft.RPCHeader) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: request.ProtocolVersion, ID: []byte(id)}
 }
 
-// waitForNews blocks, if the follower is up to date, until the log grows or the network changes. It
-// gives up after a minute, in case it has missed an event.
+// waitForNews blocks, if the follower is up to date, until the log grows or the network changes.
 func (w *raftTransport) waitForNews(id raft.ServerID, now position) {
 	rewired, grown := w.cluster.changes(), w.log.grows()
 	w.mu.Lock()
 	known := w.acked[id] == now
+	pause := settlePause
+	if w.quiet[id] == now {
+		pause = quietPause
+	}
 	w.mu.Unlock()
 	if last, _ := w.log.LastIndex(); !known || last > now.last {
 		return
@@ -87,7 +98,10 @@ func (w *raftTransport) waitForNews(id raft.ServerID, now position) {
 	case <-rewired:
 	case <-grown:
 	case <-w.closed:
-	case <-time.After(time.Minute):
+	case <-time.After(pause):
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.quiet[id] = now
 	}
 }
 
@@ -158,16 +172,23 @@ const electionTimeout = 500 * time.Millisecond
 // campaign.
 func (c *Cluster) holdElections() {
 	leaderless := map[string]time.Time{} // since when each node has had no leader
-	for {
-		changed, pause := c.changes(), time.Minute
+	for quiet := false; ; {
+		changed, pause := c.changes(), settlePause
+		var wrote <-chan struct{}
 		if !c.checkLeaders(leaderless) {
 			pause = electionTimeout / 5
+		} else if quiet { // on an unchanged network, a leader steps down only for an entry or a term
+			pause = quietPause
+			wrote = c.raftWrote
 		}
+		quiet = false
 		select {
 		case <-c.life.Done():
 			return
 		case <-changed:
+		case <-wrote:
 		case <-time.After(pause):
+			quiet = pause >= settlePause
 		}
 	}
 }
@@ -238,7 +259,7 @@ func (c *Cluster) newTransport(n *node) raft.Transport {
 	made.Connect(address, made) // for campaign
 	w := &raftTransport{
 		InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}),
-		acked: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{},
+		acked: map[raft.ServerID]position{}, quiet: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{},
 	}
 	c.transports[address] = w
 	c.rewire()

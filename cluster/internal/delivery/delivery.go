@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,9 +22,11 @@ import (
 const (
 	// maxInFlight limits the concurrent deliveries across all endpoints.
 	maxInFlight = 256
-	// maxIdle is the longest sleep when nothing is due. It covers events that send no signal, such
-	// as a step of the wall clock.
+	// maxIdle is the longest sleep while deliveries are pending. It covers events that send no
+	// signal, such as a step of the wall clock.
 	maxIdle = time.Minute
+	// maxEmpty is the sleep while none is pending. A new delivery always sends a signal.
+	maxEmpty = 24 * time.Hour
 	// maxErrorBytes limits the error text that is stored for a failed attempt.
 	maxErrorBytes = 512
 )
@@ -92,6 +95,9 @@ func (e *dispatcher) launch(ctx context.Context) (wait time.Duration, err error)
 	all, err := v.Endpoints("")
 	if err != nil {
 		return 0, err
+	}
+	if !slices.ContainsFunc(all, func(p *fsm.EndpointView) bool { return p.Pending > 0 }) {
+		return maxEmpty, nil
 	}
 	now, _, _ := e.clock.Times()
 	now = max(now, v.NowMS())

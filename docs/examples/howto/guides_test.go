@@ -20,6 +20,16 @@ func TestCharge_RetriesAfterErrors(t *testing.T) {
 	}
 }
 
+func TestCharge_WaitsForItsDate(t *testing.T) {
+	due := time.Date(2027, 3, 1, 9, 0, 0, 0, time.UTC)
+	today := func(context.Context, int) (string, error) { return time.Now().UTC().Format(time.DateOnly), nil }
+	got := sdktest.Run(t, Charge, 7, sdktest.Fake(Charge, today),
+		sdktest.StartClockAt(due.AddDate(0, -1, 0)), sdktest.SubmitWith(sdk.StartAt(due)))
+	if got != "2027-03-01" {
+		t.Errorf("charged on %s", got)
+	}
+}
+
 func TestCharge_SurvivesAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := sdktest.NewCluster(t, 3)
