@@ -87,6 +87,38 @@ func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 // Status returns the job's current status. The read is linearizable.
 func (j *Job[Out]) Status(ctx context.Context) (*JobStatus, error) { return j.client.Status(ctx, j.id) }
 
+// Watch yields the job's status as it changes, at most once a second; see [Client.Watch].
+func (j *Job[Out]) Watch(ctx context.Context) iter.Seq2[*JobStatus, error] {
+	return j.client.Watch(ctx, j.id)
+}
+
+// Cancel cancels the job. See [Client.Cancel].
+func (j *Job[Out]) Cancel(ctx context.Context, reason string) error {
+	return j.client.Cancel(ctx, j.id, reason)
+}
+
+// Retry resumes a failed or canceled job. See [Client.Retry].
+func (j *Job[Out]) Retry(ctx context.Context) error { return j.client.Retry(ctx, j.id) }
+
+// Purge deletes the job. See [Client.Purge].
+func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx, j.id) }
+
+// Status returns a job's current status. The read is linearizable.
+func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
+	var status *JobStatus
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		if err == nil {
+			status = res.Msg.Job
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("sdk: status of job %s: %w", id, err)
+	}
+	return status, nil
+}
+
 // Watch yields the job's current status and then, at most once a second, the newest one if it has
 // changed. It skips the statuses in between, and yields the final status without delay. It survives
 // failovers, after which it may repeat a status. It stops after yielding an error, including that

@@ -45,10 +45,9 @@ func TestCluster_DaysCostNothing(t *testing.T) {
 			time.Sleep(time.Hour) // unused connections close
 			before := switches()
 			time.Sleep(days * 24 * time.Hour)
-			n := (switches() - before) / days
-			t.Logf("%d nodes: %d wake-ups a day", nodes, n)
-			if n > 1440 {
-				t.Error("that is more than one a minute")
+			// Fewer than 1,000 are normal. One poll a minute adds 2,880, with the bubble's clock.
+			if n := (switches() - before) / days; n > 2500 {
+				t.Errorf("%d nodes: goroutines were woken %d times a day without work", nodes, n)
 			}
 		})
 	}

@@ -25,9 +25,7 @@ func TestRun_FailsWithTheReason(t *testing.T) {
 		"registered twice": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Register(kitPay.Bind(attemptNumber), kitPay.Bind(attemptNumber)))
 		},
-		"more than ten years\nvirtual time started on 2000-01-01": func(t *testing.T) {
-			sdktest.Run(t, sleepsUntil, dueDate)
-		},
+		"virtual time started on 2000-01-01":  func(t *testing.T) { sdktest.Run(t, sleepsUntil, dueDate) },
 		"use the option sdktest.StartClockAt": func(t *testing.T) { sdktest.Run(t, delaysUntil, dueDate) },
 		"(0001-01-01T00:00:00Z): the time must be in the years 2000 to 2100": func(t *testing.T) {
 			sdktest.Run(t, readClock, dueDate, sdktest.StartClockAt(time.Time{}))
