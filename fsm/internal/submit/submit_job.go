@@ -143,7 +143,7 @@ func SubmitFromCluster(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 }
 
 // SubmitDerived submits a child job or compensation job for origin. The new job has the options
-// o, and those that it inherits from origin, as docs/reference/derived-jobs.md lists them.
+// o, and those that it inherits from origin, as docs/reference/workflows.md lists them.
 func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
 	o.Version = origin.Opts.GetVersion()
 	o.Partition, o.Priority, o.Headers = origin.Opts.GetPartition(), origin.Opts.GetPriority(), origin.Opts.GetHeaders()

@@ -29,6 +29,6 @@ func init() {
 // T is a struct or a map with string keys. A column is matched to a field by the name in its
 // parquet tag, its JSON name or its field name, ignoring case if no name is equal. Only matched
 // columns are read. A missing column is an error unless the field is omitempty, and null becomes
-// the zero value. A value that does not fit its field is an error. docs/guides/parquet.md lists
-// the conversions.
+// the zero value. A value that does not fit its field is an error. The conversions are listed in
+// docs/reference/map-reduce.md.
 func Rows[T any](pattern string) data.Source[T] { return data.Formatted[T](name, pattern) }
