@@ -1,9 +1,16 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-// usageTemplate differs from cobra's in three ways. The root's examples come first, flag
-// descriptions are wrapped, and the aliases of top-level commands are not listed, because they are
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+)
+
+// Cobra's template functions are global, and tests build command trees concurrently.
+func init() { cobra.AddTemplateFunc("flagGroups", cli.FlagGroups) }
+
+// usageTemplate differs from cobra's in three ways. The root's examples come first, flags are
+// grouped and wrapped, and the aliases of top-level commands are not listed, because they are
 // mechanical plurals such as "devs".
 const usageTemplate = `{{if not .HasParent}}Start here:
 {{.Example}}
@@ -30,10 +37,10 @@ Aliases:
 
 Examples:
 {{.Example}}{{end}}
-{{- if .HasAvailableLocalFlags}}
+{{- range $i, $group := flagGroups .LocalFlags}}
 
-Flags:
-{{.LocalFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}
+{{if .Title}}{{.Title}}{{else if $i}}Other flags{{else}}Flags{{end}}:
+{{.Flags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}
 {{- if .HasAvailableInheritedFlags}}
 
 Global flags:

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
@@ -75,6 +76,35 @@ func TestHelp_CommandsAreGrouped(t *testing.T) {
 	}
 	if want := []string{"exit-codes", "version"}; !slices.Equal(ungrouped, want) {
 		t.Errorf("commands in no section of --help: %v, want %v", ungrouped, want)
+	}
+}
+
+// flagLine matches the start of a flag's entry in --help.
+var flagLine = regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`)
+
+func TestHelp_LongFlagListsAreGrouped(t *testing.T) {
+	for _, path := range []string{"submit", "server", "map", "config print"} {
+		words := strings.Fields(path)
+		cmd, _, err := newRoot(nil, nil, nil).Find(words)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		run(t.Context(), append(words, "--help"), nil, &out, io.Discard)
+		grouped, _, found := strings.Cut(out.String(), "\nOther flags:\n")
+		if !found {
+			t.Fatalf("%s has no flag groups:\n%s", path, &out)
+		}
+		times := map[string]int{}
+		for _, match := range flagLine.FindAllStringSubmatch(grouped, -1) {
+			times[match[1]]++
+		}
+		// Hidden flags count too: hiding a flag of server would remove it from the configuration.
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if n := times[f.Name]; n != 1 && f.Name != child.ParentFlag {
+				t.Errorf("%s --%s is shown in %d groups, want 1: see cli.GroupFlags", path, f.Name, n)
+			}
+		})
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate "+referencePage)
@@ -45,7 +47,7 @@ const minCommon = 5
 // repeating them.
 const minShared = 3
 
-// commandPages are the pages that say more about a command than its help.
+// commandPages are the pages that say more about a command than its help, which is then left out.
 var commandPages = map[string]string{
 	"fanfold backup":           "../backup.md",
 	"fanfold debug skip":       "../operations.md#skipping-a-log-entry-that-crashes-every-node",
@@ -76,7 +78,7 @@ type referenceWriter struct {
 // flagHelp is a flag as --help shows it.
 type flagHelp struct{ name, syntax, usage string }
 
-// reference renders the synopses and flags of all commands as one Markdown page.
+// reference renders the help of all commands as one Markdown page.
 func reference(root *cobra.Command) string {
 	w := &referenceWriter{common: map[flagHelp]bool{}, describedBy: map[flagHelp]*cobra.Command{}}
 	var common []flagHelp
@@ -116,7 +118,7 @@ func reference(root *cobra.Command) string {
 	}
 	return fmt.Sprintf(`# Command reference
 
-This page lists the commands and their flags. %s also has descriptions and examples, and
+This page describes the commands and their flags. %s also has examples, and
 [Using the command line](cli.md) covers connections, output formats and value syntax. To regenerate
 the page, run %s.
 
@@ -167,12 +169,25 @@ func (w *referenceWriter) writeCommand(cmd *cobra.Command) {
 	}
 	if page := commandPages[cmd.CommandPath()]; page != "" {
 		fmt.Fprintf(w, "See the [full description](%s).\n", page)
+	} else if cmd.Long != "" {
+		fmt.Fprintf(w, "\n%s\n", markdown(cmd.Long))
+	}
+	if groups := cli.FlagGroups(cmd.LocalFlags()); len(flags) > 0 && len(groups) > 1 {
+		w.writeGroups(groups)
+		return
 	}
 	if len(own)+len(earlier) > 0 {
 		fmt.Fprintf(w, "\n%s", flagList(own))
 	}
 	for _, first := range earlier {
 		fmt.Fprintf(w, "- %s: as for `%s`\n", strings.Join(shared[first], ", "), strings.TrimPrefix(first.CommandPath(), "fanfold "))
+	}
+}
+
+// writeGroups lists each group in full, even the flags that the page describes elsewhere too.
+func (w *referenceWriter) writeGroups(groups []cli.FlagGroup) {
+	for _, group := range groups {
+		fmt.Fprintf(w, "\n%s:\n\n%s", group.Title, flagList(visibleFlags(group.Flags)))
 	}
 }
 

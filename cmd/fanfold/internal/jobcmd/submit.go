@@ -82,7 +82,23 @@ outcome.`,
 	f.job.add(cmd)
 	userinput.DurationVar(cmd.Flags(), &f.timeout, "timeout", 0,
 		"stop waiting after this duration; the job keeps running (default: no timeout)")
+	groupSubmitFlags(cmd)
 	return cmd
+}
+
+func groupSubmitFlags(cmd *cobra.Command) {
+	cli.GroupFlags(cmd, "What to run", "task", "workflow", "input", "files", "namespace")
+	cli.GroupFlags(cmd, "Waiting for the result", "wait", "timeout")
+	cli.GroupFlags(cmd, "Queues and workers", "queue", "priority", "partition", "partition-by", "version")
+	cli.GroupFlags(cmd, "Start time", "run-in", "start-at", "start-within", "start-by")
+	cli.GroupFlags(cmd, "Retries", "attempts", "retry-first", "retry-factor", "retry-cap", "retry-jitter",
+		"retry-deadline", "permanent-on", "discard-on", "crash-limit", "at-most-once")
+	cli.GroupFlags(cmd, "Timeouts", "attempt-timeout", "hard-timeout", "heartbeat-timeout", "queue-wait",
+		"job-timeout")
+	cli.GroupFlags(cmd, "Idempotency and unique jobs", "key", "id", "unique", "on-conflict", "unique-scope",
+		"unique-ttl", "shared-scope", "throttle", "debounce", "keep-latest")
+	cli.GroupFlags(cmd, "Signals", "signal", "request")
+	cli.GroupFlags(cmd, "Metadata and retention", "attribute", "header", "batch", "retain")
 }
 
 func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) error {

@@ -137,7 +137,17 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	userinput.PositiveDurationVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing",
 		"how long a cached result is kept after its last use")
 	flags.StringVar(&reuseSize, "reuse-size", "10GB", "maximum total size of the cache")
+	groupMapFlags(cmd)
 	return cmd
+}
+
+func groupMapFlags(cmd *cobra.Command) {
+	cli.GroupFlags(cmd, "Input", "input", "lines", "arg-file", "link", "colsep", "delimiter", "null",
+		"no-run-if-empty")
+	cli.GroupFlags(cmd, "Output", "output", "ext", "keep-order", "tag", "joblog")
+	cli.GroupFlags(cmd, "Running the commands", "jobs", "env", "remote", "copy-slow", "strict", "dry-run")
+	cli.GroupFlags(cmd, "Retries and stopping early", "attempts", "timeout", "halt", "need")
+	cli.GroupFlags(cmd, "Resuming and caching", "fresh", "keep-finished", "reuse", "reuse-age", "reuse-size")
 }
 
 // isTerminal reports whether the reader is a terminal.

@@ -143,7 +143,24 @@ func serverCmd(a *cli.App) *cobra.Command {
 	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
 		"as FANFOLD_CONFIG_ID set single flags")
 	names = settingNames(flags)
+	groupServerFlags(cmd)
 	return cmd
+}
+
+func groupServerFlags(cmd *cobra.Command) {
+	cli.GroupFlags(cmd, "Node", "id", "data", configFlag, "log")
+	cli.GroupFlags(cmd, "Network", "api", "raft", "api-advertise", "raft-advertise", "proxy-grace")
+	cli.GroupFlags(cmd, "First start", "peers", "wait-for-peers", "join")
+	cli.GroupFlags(cmd, "Security", "tls", "any-client", "browser-hosts", "webhook-allow", "no-audit",
+		"ignore-tokens")
+	cli.GroupFlags(cmd, "Single sign-on with OpenID Connect", "oidc-issuer", "oidc-client", "oidc-secret-file",
+		"oidc-url", "oidc-scopes", "oidc-user-claim", "oidc-groups-claim")
+	cli.GroupFlags(cmd, "Single sign-on through a proxy", "people-proxy", "people-user-header",
+		"people-groups-header")
+	cli.GroupFlags(cmd, "Roles for single sign-on", "people-roles", "people-legacy-rules")
+	cli.GroupFlags(cmd, "Memory and storage", "memory", "cache", "log-store", "snapshot-threshold",
+		"trailing-logs", "state-check-interval")
+	cli.GroupFlags(cmd, "Noisy neighbors", "strict-throttling", "no-giving-way")
 }
 
 // runNode runs a node in this process until ctx ends. opened, if not nil, is called once the node
