@@ -26,6 +26,8 @@ var recordRelease = flag.String("record-release", "", "add what this `version` i
 // releasedDir has a file for each release and interface. It lists what the release added.
 const releasedDir = "testdata/released"
 
+const modulePrefix = "github.com/fanfold/fanfold/"
+
 func TestReleased_CommandsAndFlagsStillExist(t *testing.T) {
 	var have []string
 	var walk func(cmd *cobra.Command, path string)
@@ -55,7 +57,6 @@ func TestReleased_CommandsAndFlagsStillExist(t *testing.T) {
 // a type can move if it leaves an alias behind.
 func TestReleased_GoNamesStillExist(t *testing.T) {
 	t.Parallel()
-	const module = "github.com/fanfold/fanfold/"
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
 		"./sdk/...", "./dag/...", "./cluster/...", "./engine/...", "./fsm/...")
 	list.Env = buildflags.Env()
@@ -72,7 +73,7 @@ func TestReleased_GoNamesStillExist(t *testing.T) {
 	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	var have []string
 	for path, file := range exports {
-		dir, ours := strings.CutPrefix(path, module)
+		dir, ours := strings.CutPrefix(path, modulePrefix)
 		if !ours || file == "" || strings.Contains(path, "/internal") {
 			continue
 		}
@@ -90,15 +91,27 @@ func TestReleased_GoNamesStillExist(t *testing.T) {
 	compareWithReleases(t, "go", have)
 }
 
-// isSupported reports whether a Go name belongs to the supported API. A release records only such
-// names. The server's names that releases up to 0.3 recorded must keep compiling too.
+// applicationPackages are the packages that applications import.
+var applicationPackages = []string{
+	"sdk", "sdk/data", "sdk/data/parquet", "sdk/data/s3", "sdk/durable", "sdk/embedded",
+	"sdk/otel", "sdk/outbox", "sdk/sdktest", "sdk/webhook",
+}
+
+// supportedPackages adds graphs and the generated API, whose stubs sdk.Client.Call hands to users.
+var supportedPackages = append([]string{"dag", "sdk/api/v1", "sdk/api/v1/apiv1connect"}, applicationPackages...)
+
+// isSupported reports whether a Go name belongs to the supported API. It decides only what the next
+// release records. Every name that is recorded already must keep compiling, in any package.
 func isSupported(name string) bool {
-	return strings.HasPrefix(name, "sdk.") || strings.HasPrefix(name, "sdk/") || strings.HasPrefix(name, "dag.")
+	pkg, _, _ := strings.Cut(name, ".")
+	return slices.Contains(supportedPackages, pkg)
 }
 
 func TestReleased_LaterReleasesRecordOnlyTheSupportedAPI(t *testing.T) {
 	for name, want := range map[string]bool{
 		"sdk.NewTask": true, "sdk/data.Table": true, "dag.Graph": true,
+		"sdk/api/v1.JobStatus.State": true, "sdk/embedded.Node.Close func() error": true,
+		"sdk/api/wire.Codec": false, "sdk/api/mrstats.Report": false, "sdk/sdktest/pipenet.New": false,
 		"dag/fuzz.Run": false, "fsm.Machine": false, "fsm/kernel.Tx": false, "engine.Engine": false, "cluster.Config": false,
 	} {
 		if isSupported(name) != want {
