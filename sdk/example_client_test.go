@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-func ExampleNewClient() {
+// NewClient checks the addresses, but does not connect until the first call.
+func ExampleNewClient_addresses() {
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"10.0.0.1:7400", "10.0.0.2:7400", "10.0.0.3:7400"}})
 	if err != nil {
 		log.Fatal(err)

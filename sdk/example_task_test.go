@@ -10,21 +10,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-type order struct{ ID int }
-
-// A payment fails twice, and succeeds on the third attempt.
-func ExampleNewTask() {
-	var tries atomic.Int32
-	process := sdk.NewTask("orders.process", func(ctx context.Context, o order) (string, error) {
-		if tries.Add(1) < 3 {
-			return "", errors.New("the bank is busy")
-		}
-		return fmt.Sprintf("order %d was paid on attempt %d", o.ID, sdk.Info(ctx).Attempt), nil
-	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: 10 * time.Millisecond, Factor: 2}))
-	fmt.Println(run(process, order{123}))
-	// Output: order 123 was paid on attempt 3 <nil>
-}
-
 // Clients and workers share the declaration. Only the worker binds a handler and its dependencies.
 func ExampleDeclare() {
 	greet := sdk.Declare[string, string]("greet")

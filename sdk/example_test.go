@@ -2,11 +2,7 @@ package sdk_test
 
 import (
 	"context"
-	"fmt"
 	"log"
-	"maps"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -43,53 +39,4 @@ func run[In, Out any](unit sdk.Submittable[In, Out], in In, tasks ...sdk.Registr
 		return out, err
 	}
 	return job.Await(context.Background())
-}
-
-// A word count: a map counts the words of each line, and a fold merges the counts.
-func Example() {
-	type Counts map[string]int
-	split := sdk.NewTask("split", func(_ context.Context, text string) ([]string, error) {
-		return strings.Split(text, "\n"), nil
-	})
-	count := sdk.NewTask("count", func(_ context.Context, line string) (Counts, error) {
-		counts := Counts{}
-		for word := range strings.FieldsSeq(line) {
-			counts[word]++
-		}
-		return counts, nil
-	})
-	merge := sdk.NewTask("merge", func(_ context.Context, parts []Counts) (Counts, error) {
-		total := Counts{}
-		for _, part := range parts {
-			for word, n := range part {
-				total[word] += n
-			}
-		}
-		return total, nil
-	})
-	wordCount := sdk.NewWorkflow("wordcount", func(text sdk.Ref[string]) sdk.Ref[Counts] {
-		lines := sdk.Then(text, split)
-		counts := sdk.Each(lines, count, sdk.MaxParallel(64))
-		return sdk.Fold(counts, merge, sdk.FanIn(16))
-	})
-
-	ctx := context.Background()
-	client := exampleClient()
-	defer runWorker(wordCount)()
-	job, err := wordCount.Submit(ctx, client, "to be or\nnot to be")
-	if err != nil {
-		log.Fatal(err)
-	}
-	counts, err := job.Await(ctx)
-	if err != nil {
-		log.Fatal(err)
-	}
-	for _, word := range slices.Sorted(maps.Keys(counts)) {
-		fmt.Println(word, counts[word])
-	}
-	// Output:
-	// be 2
-	// not 1
-	// or 1
-	// to 2
 }

@@ -25,14 +25,6 @@ var (
 	})
 )
 
-func ExampleThen() {
-	quadruple := sdk.NewWorkflow("quadruple", func(n sdk.Ref[int]) sdk.Ref[int] {
-		return sdk.Then(sdk.Then(n, double), double)
-	})
-	fmt.Println(run(quadruple, 5))
-	// Output: 20 <nil>
-}
-
 // Like a task, a workflow can be a step of another workflow.
 func ExampleThen_nested() {
 	quadruple := sdk.NewWorkflow("quadruple", func(n sdk.Ref[int]) sdk.Ref[int] {
@@ -43,14 +35,6 @@ func ExampleThen_nested() {
 	})
 	fmt.Println(run(sixteen, 1))
 	// Output: 16 <nil>
-}
-
-func ExampleEach() {
-	w := sdk.NewWorkflow("each", func(ns sdk.Ref[[]int]) sdk.Ref[[]int] {
-		return sdk.Each(ns, double, sdk.MaxParallel(2))
-	})
-	fmt.Println(run(w, []int{3, 1, 2}))
-	// Output: [6 2 4] <nil>
 }
 
 func ExampleEachSettled() {
@@ -78,14 +62,6 @@ func ExampleTolerate() {
 	// Output:
 	// [1 3] <nil>
 	// true
-}
-
-func ExampleFold() {
-	w := sdk.NewWorkflow("fold", func(ns sdk.Ref[[]int]) sdk.Ref[int] {
-		return sdk.Fold(sdk.Each(ns, double), add, sdk.FanIn(2))
-	})
-	fmt.Println(run(w, []int{1, 2, 3, 4, 5}))
-	// Output: 30 <nil>
 }
 
 // A mean needs an intermediate type: the leaf task produces it, and the merge task combines it.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/embedded"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -61,12 +62,37 @@ func ExampleMapReduce() {
 			return nil
 		}, addUp).Combine(func(a, b int) int { return a + b })
 
+	dir, err := os.MkdirTemp("", "fanfold")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	book := filepath.Join(dir, "hamlet.txt")
+	if err := os.WriteFile(book, []byte("to be or\nnot to be\n"), 0o600); err != nil {
+		log.Fatal(err)
+	}
+	// Without this variable, intermediate files and results go to the user's cache directory.
+	os.Setenv(data.AddressVariable, filepath.Join(dir, "store"))
+	defer os.Unsetenv(data.AddressVariable)
+
+	node, err := embedded.Open(filepath.Join(dir, "node"), embedded.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close() // also stops the worker
 	ctx := context.Background()
-	client, dir, stop := demo(wordCount)
-	defer stop()
-	book := createFile(dir, "hamlet.txt", "to be or\nnot to be\n")
-	job := orExit(wordCount.Submit(ctx, client, data.Lines(book)))
-	counts := orExit(job.Await(ctx))
+	worker := sdk.NewWorker(node.Client(), sdk.WorkerConfig{})
+	worker.Register(wordCount)
+	go worker.Run(ctx)
+
+	job, err := wordCount.Submit(ctx, node.Client(), data.Lines(book))
+	if err != nil {
+		log.Fatal(err)
+	}
+	counts, err := job.Await(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
 	fmt.Println(counts.Top(ctx, 2, cmp.Compare))
 	// Output: [{be 2} {to 2}] <nil>
 }

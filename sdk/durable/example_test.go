@@ -4,15 +4,19 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
-	"github.com/fanfold/fanfold/sdk/sdktest"
+	"github.com/fanfold/fanfold/sdk/embedded"
 )
 
-func Example() {
-	quote := sdk.NewTask("quote", func(_ context.Context, airline string) (int, error) { return 100 * len(airline), nil })
+// A booking asks for two quotes in parallel, holds a seat, and waits up to a day for a confirmation.
+func ExampleDefine() {
+	quote := sdk.NewTask("quote", func(_ context.Context, airline string) (int, error) {
+		return 100 * len(airline), nil
+	})
 	release := sdk.NewTask("release", func(_ context.Context, seat string) (bool, error) { return true, nil })
 	confirmed := sdk.NewSignal[bool]("confirmed")
 
@@ -32,15 +36,23 @@ func Example() {
 		return ticket, err
 	})
 
-	cluster, err := sdktest.Start()
+	dir, err := os.MkdirTemp("", "fanfold")
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer cluster.Close()
-	cluster.StartWorker(sdk.WorkerConfig{}, book, quote, release)
+	defer os.RemoveAll(dir)
+	node, err := embedded.Open(dir, embedded.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close() // also stops the worker
 
 	ctx := context.Background()
-	job, err := book.Submit(ctx, cluster.Client(), "12A", sdk.WithSignal(confirmed, true))
+	worker := sdk.NewWorker(node.Client(), sdk.WorkerConfig{})
+	worker.Register(book, quote, release)
+	go worker.Run(ctx)
+
+	job, err := book.Submit(ctx, node.Client(), "12A", sdk.WithSignal(confirmed, true))
 	if err != nil {
 		log.Fatal(err)
 	}
