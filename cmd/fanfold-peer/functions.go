@@ -16,7 +16,7 @@ type counted struct {
 	N  int  `json:"n"`
 }
 
-var function = durable.New("peer.function", func(ctx context.Context, _ Task) (sum int, err error) {
+var function = durable.Define("peer.function", func(ctx context.Context, _ Task) (sum int, err error) {
 	for range recordedSteps {
 		r, err := durable.Step(ctx, "count", func(context.Context) (counted, error) { return counted{true, 1}, nil })
 		if err != nil {

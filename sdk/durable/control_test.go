@@ -15,7 +15,7 @@ import (
 func TestCancel_CompensatesTheFunctionAndItsCallsInReverse(t *testing.T) {
 	inWorld(t, func(w *world) {
 		undo := w.task("undo")
-		inner := durable.New("inner", func(ctx context.Context, name string) (int, error) {
+		inner := durable.Define("inner", func(ctx context.Context, name string) (int, error) {
 			durable.Compensate(ctx, name, undo, name)
 			w.step(ctx, name)
 			if name == "running" {
@@ -23,7 +23,7 @@ func TestCancel_CompensatesTheFunctionAndItsCallsInReverse(t *testing.T) {
 			}
 			return 0, nil
 		})
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			defer w.step(ctx, "deferred")
 			w.step(ctx, "a")
 			durable.Compensate(ctx, "a", undo, "a")
@@ -50,7 +50,7 @@ func TestRetry_RunsAgainOnlyWhatWasCompensatedOrCameLater(t *testing.T) {
 	inWorld(t, func(w *world) {
 		undo := w.task("undo")
 		var fixed atomic.Bool
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			w.step(ctx, "check")
 			w.step(ctx, "charge")
 			n, _ := durable.Receive(ctx, proceed, 0)
@@ -87,7 +87,7 @@ func TestRetry_RepeatsOnlyTheFailuresThatTheFunctionHasNotHandled(t *testing.T) 
 			return name, nil
 		}
 		remote := sdk.NewTask("remote", try)
-		f := durable.New("f", func(ctx context.Context, _ int) (string, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) {
 			_, a := durable.Step(ctx, "handled", func(ctx context.Context) (string, error) { return try(ctx, "step") })
 			_, b := durable.Call(ctx, remote, "handled")
 			early, slow := durable.Start(ctx, remote, "fatal"), durable.Start(ctx, nap, 600)
@@ -123,7 +123,7 @@ func TestPause_StopsAfterTheRunningStep(t *testing.T) {
 				return 0, nil
 			})
 		}
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			slow(ctx, "a")
 			slow(ctx, "b")
 			time.Sleep(time.Minute)
@@ -159,7 +159,7 @@ func TestJobTimeout_IncludesWaits(t *testing.T) {
 func TestRace_ALosingFunctionIsCompensated(t *testing.T) {
 	inWorld(t, func(w *world) {
 		undo := w.task("undo")
-		loser := durable.New("loser", func(ctx context.Context, _ int) (int, error) {
+		loser := durable.Define("loser", func(ctx context.Context, _ int) (int, error) {
 			durable.Compensate(ctx, "hold", undo, "hold")
 			w.step(ctx, "hold")
 			return durable.Call(ctx, nap, 1000)
@@ -182,7 +182,7 @@ func TestAgain_EachRunOfAGraphHasItsOwnJournal(t *testing.T) {
 			N    int
 			More bool
 		}
-		turn := durable.New("turn", func(ctx context.Context, l loop) (loop, error) {
+		turn := durable.Define("turn", func(ctx context.Context, l loop) (loop, error) {
 			w.step(ctx, "turn")
 			n, err := durable.Call(ctx, double, l.N)
 			return loop{n, n < 8}, err
@@ -202,7 +202,7 @@ func TestAgain_EachRunOfAGraphHasItsOwnJournal(t *testing.T) {
 
 func TestCall_WithAKeyIsALock(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			return durable.Call(ctx, nap, 10, sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait}))
 		})
 		w.serve(f)
@@ -225,7 +225,7 @@ func TestRetry_WaitsForItsKeyBeforeItRetriesCalls(t *testing.T) {
 			}
 			return n, nil
 		})
-		f := durable.New("f", func(ctx context.Context, n int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, n int) (int, error) {
 			if n == 2 {
 				durable.Sleep(ctx, time.Hour)
 				return n, nil
@@ -247,11 +247,11 @@ func TestCall_ByNameIsCompensatedToo(t *testing.T) {
 	inWorld(t, func(w *world) {
 		refunds := 0
 		refund := sdk.NewTask("refund", func(context.Context, int) (int, error) { refunds++; return 0, nil })
-		book := durable.New("book", func(ctx context.Context, n int) (int, error) {
+		book := durable.Define("book", func(ctx context.Context, n int) (int, error) {
 			durable.Compensate(ctx, "charge", refund, n)
 			return durable.Step(ctx, "charge", func(context.Context) (int, error) { return n, nil })
 		})
-		trip := durable.New("trip", func(ctx context.Context, n int) (int, error) {
+		trip := durable.Define("trip", func(ctx context.Context, n int) (int, error) {
 			_, _ = durable.Call(ctx, sdk.Declare[int, int]("book"), n)
 			return 0, errors.New("no flight")
 		})

@@ -19,7 +19,7 @@ import (
 func TestStep_RunsOnceAndHasItsOwnKey(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var starts atomic.Int32
-		f := durable.New("f", func(ctx context.Context, _ int) (time.Duration, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (time.Duration, error) {
 			starts.Add(1)
 			began := durable.Now(ctx)
 			for range 3 {
@@ -68,7 +68,7 @@ func TestStep_EachHasAllAttemptsAndItsLastErrorIsRecorded(t *testing.T) {
 			})
 			return err
 		}
-		f := durable.New("f", func(ctx context.Context, _ int) (all []string, _ error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (all []string, _ error) {
 			for _, name := range []string{"flaky", "again", "hopeless", "permanent", "slow"} {
 				err := try(ctx, name)
 				all = append(all, fmt.Sprint(err, " ", errors.Is(err, errDeclined)))
@@ -88,7 +88,7 @@ func TestStep_EachHasAllAttemptsAndItsLastErrorIsRecorded(t *testing.T) {
 }
 
 func TestTimeout_AppliesToEachStep(t *testing.T) {
-	f := durable.New("f", func(ctx context.Context, _ int) (n int, err error) {
+	f := durable.Define("f", func(ctx context.Context, _ int) (n int, err error) {
 		for n < 10 && err == nil {
 			n, err = durable.Step(ctx, "work", func(ctx context.Context) (int, error) {
 				time.Sleep(8 * time.Second)
@@ -105,7 +105,7 @@ func TestTimeout_AppliesToEachStep(t *testing.T) {
 func TestCall_RunsTasksGraphsAndFunctionsOnOneSlot(t *testing.T) {
 	inWorld(t, func(w *world) {
 		each := sdk.NewWorkflow("each", func(all sdk.Ref[[]int]) sdk.Ref[[]int] { return sdk.Each(all, double) })
-		f := durable.New("f", func(ctx context.Context, n int) (string, error) {
+		f := durable.Define("f", func(ctx context.Context, n int) (string, error) {
 			a, _ := durable.Call(ctx, double, n)
 			b, _ := durable.Call(ctx, each, []int{a, 5})
 			c, _ := durable.Call(ctx, nap, 3)
@@ -124,7 +124,7 @@ func TestCall_RunsTasksGraphsAndFunctionsOnOneSlot(t *testing.T) {
 }
 
 func TestAll_WaitsForEveryFuture(t *testing.T) {
-	f := durable.New("f", func(ctx context.Context, _ int) (string, error) {
+	f := durable.Define("f", func(ctx context.Context, _ int) (string, error) {
 		began := durable.Now(ctx)
 		values, err := durable.All(ctx, durable.Start(ctx, nap, 30), durable.Start(ctx, decline, 0), durable.Start(ctx, nap, 20))
 		return fmt.Sprint(values, errors.Is(err, errDeclined), durable.Now(ctx).Sub(began).Truncate(time.Minute)), nil
@@ -136,7 +136,7 @@ func TestAll_WaitsForEveryFuture(t *testing.T) {
 
 func TestFirst_IsWhatHappenedFirstEvenIfTheFunctionLooksLater(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (order []string, _ error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (order []string, _ error) {
 			futures := []durable.Awaitable{
 				durable.Start(ctx, nap, 40), durable.After(ctx, 30*time.Minute), durable.Next(ctx, proceed), durable.Start(ctx, nap, 10),
 			}
@@ -160,7 +160,7 @@ func TestFirst_IsWhatHappenedFirstEvenIfTheFunctionLooksLater(t *testing.T) {
 
 func TestFirst_LosesNoSignalAndCancelEndsALoser(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (string, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) {
 			slow, abandoned := durable.Start(ctx, nap, 1000), durable.Start(ctx, nap, 2000)
 			ticks, got := 0, []int(nil)
 			for len(got) < 2 {
@@ -193,7 +193,7 @@ func TestFirst_LosesNoSignalAndCancelEndsALoser(t *testing.T) {
 
 func TestReceive_TakesEarlySignalsInOrderAndTimesOut(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (got []string, _ error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (got []string, _ error) {
 			for range 4 {
 				n, err := durable.Receive(ctx, proceed, time.Hour)
 				got = append(got, fmt.Sprint(n, err != nil, errors.Is(err, durable.ErrTimeout)))
@@ -211,7 +211,7 @@ func TestReceive_TakesEarlySignalsInOrderAndTimesOut(t *testing.T) {
 func TestRequest_EachCallerGetsItsReply(t *testing.T) {
 	inWorld(t, func(w *world) {
 		add := sdk.NewRequest[int, int]("add")
-		counter := durable.New("counter", func(ctx context.Context, total int) (int, error) {
+		counter := durable.Define("counter", func(ctx context.Context, total int) (int, error) {
 			for range 5 {
 				r, err := durable.Next(ctx, add.Signal).Get(ctx)
 				if err == nil && r.Value < 0 {
@@ -311,7 +311,7 @@ func TestValues_MayBeLargeAndAreEncrypted(t *testing.T) {
 func TestFunction_IsSubmittedByNameAndBound(t *testing.T) {
 	inWorld(t, func(w *world) {
 		byName := sdk.Declare[int, int]("f")
-		f := durable.New("f", func(context.Context, int) (int, error) { return 0, errors.New("not bound") })
+		f := durable.Define("f", func(context.Context, int) (int, error) { return 0, errors.New("not bound") })
 		early := submit(w, byName, 1)
 		w.serve(f.Bind(func(ctx context.Context, n int) (int, error) { return durable.Call(ctx, nap, n) }))
 		wantResult(w, early, 1)
@@ -321,7 +321,7 @@ func TestFunction_IsSubmittedByNameAndBound(t *testing.T) {
 
 func TestListJournal_Pages(t *testing.T) {
 	inWorld(t, func(w *world) {
-		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			for range 5 {
 				w.step(ctx, "a")
 			}

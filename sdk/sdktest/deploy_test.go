@@ -115,7 +115,7 @@ func TestFunctions_ARefundWaitsForTheChargeOfAWorkerThatIsCutOff(t *testing.T) {
 				}
 				charge := sdk.NewTask("charge", work)
 				refund := sdk.NewTask("refund", func(context.Context, int) (int, error) { events <- "refund"; return 0, nil })
-				order := durable.New("order", func(ctx context.Context, _ int) (int, error) {
+				order := durable.Define("order", func(ctx context.Context, _ int) (int, error) {
 					if how != "no compensation" {
 						durable.Compensate(ctx, "charge", refund, 0)
 					}

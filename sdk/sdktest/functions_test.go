@@ -31,7 +31,7 @@ func TestFunctions_SleepThroughARestartOfEverything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var before, after, inMemory atomic.Int64
 		wake := sdk.NewSignal[int]("never")
-		sleeper := durable.New("sleeper", func(ctx context.Context, n int) (int, error) {
+		sleeper := durable.Define("sleeper", func(ctx context.Context, n int) (int, error) {
 			inMemory.Add(1)
 			defer inMemory.Add(-1)
 			a, _ := durable.Step(ctx, "before", func(context.Context) (int, error) { before.Add(1); return n, nil })
@@ -99,7 +99,7 @@ func TestFunctions_TenTimesTheStepsCostAtMostTwelveTimesAsMuch(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var passed atomic.Uint64
 			inc := sdk.NewTask("inc", func(_ context.Context, n int) (int, error) { return n + 1, nil })
-			count := durable.New("count", func(ctx context.Context, _ int) (n int, err error) {
+			count := durable.Define("count", func(ctx context.Context, _ int) (n int, err error) {
 				for n < entries && err == nil {
 					passed.Add(1)
 					switch n % 10 {
@@ -147,7 +147,7 @@ func TestFunctions_TenTimesTheStepsCostAtMostTwelveTimesAsMuch(t *testing.T) {
 func TestFunctions_Limits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		same := sdk.NewTask("same", func(_ context.Context, n int) (int, error) { return n, nil })
-		wide := durable.New("wide", func(ctx context.Context, n int) (sum int, _ error) {
+		wide := durable.Define("wide", func(ctx context.Context, n int) (sum int, _ error) {
 			var all []*durable.Future[int]
 			for i := range n {
 				all = append(all, durable.Start(ctx, same, i))

@@ -29,7 +29,7 @@ func TestWording_ChangesOnlyWhatIsDisplayed(t *testing.T) {
 	if got, err := sdktest.Try(t, catches, far); err != nil || got.Error == nil || !strings.HasSuffix(got.Error.Message, stored) {
 		t.Errorf("a later step gets %+v, %v", got.Error, err)
 	}
-	calls := durable.New("calls", func(ctx context.Context, at time.Time) (string, error) {
+	calls := durable.Define("calls", func(ctx context.Context, at time.Time) (string, error) {
 		_, err := durable.Call(ctx, late, at)
 		return err.Error(), nil
 	})

@@ -41,7 +41,7 @@ func (w *world) after(in ref, step sdk.Anchor) ref { return sdk.Then(in, w.last,
 
 // function declares a durable function of the worker that never causes a wait.
 func (w *world) function(f sdk.Func[int, int], opts ...sdk.TaskOption) *sdk.Task[int, int] {
-	t := durable.New(w.name("function"), f, opts...)
+	t := durable.Define(w.name("function"), f, opts...)
 	w.tasks = append(w.tasks, t)
 	return t
 }
