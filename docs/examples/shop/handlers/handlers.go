@@ -34,6 +34,7 @@ func (h *Handlers) Bindings() []sdk.Registrable {
 	return []sdk.Registrable{
 		jobs.Charge.Bind(h.Charge), jobs.Refund.Bind(h.Refund), jobs.Ship.Bind(h.Ship),
 		jobs.Nightly.Bind(h.Nightly), jobs.Invoice.Bind(h.Invoice),
+		jobs.Fulfill, // so that the command line and the dashboard can start it by name
 	}
 }
 
