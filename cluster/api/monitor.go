@@ -30,6 +30,7 @@ const (
 
 var groupings = map[string]jobindex.GroupBy{
 	"": jobindex.ByNothing, "QUEUE": jobindex.ByQueue, "TASK": jobindex.ByTask, "PARTITION": jobindex.ByPartition,
+	"WORKFLOW": jobindex.ByWorkflow,
 }
 
 var _ = declare("CountJobs", policy{roles: authz.Read, scope: authz.Namespace})
@@ -49,7 +50,8 @@ func (s *server) CountJobs(
 			}
 			by, known := groupings[q.GetGroupBy()]
 			if !known {
-				return nil, convert.Invalid("invalid group_by %.32q: use QUEUE, TASK or PARTITION", q.GetGroupBy())
+				return nil, convert.Invalid("invalid group_by %.32q: use QUEUE, TASK, PARTITION or WORKFLOW",
+					q.GetGroupBy())
 			}
 			counts, err := s.jobs.Count(f, by)
 			if err != nil {

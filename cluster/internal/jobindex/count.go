@@ -25,6 +25,7 @@ const (
 	ByQueue
 	ByTask
 	ByPartition
+	ByWorkflow
 )
 
 // Count is a number of jobs, by state and by activity.
@@ -107,8 +108,11 @@ func (x *Index) Count(f Filter, by GroupBy) (*Counts, error) {
 }
 
 func groupsOf(s *fsm.Summary, q *Matcher, by GroupBy) (names []string) {
-	if by == ByPartition {
+	switch by {
+	case ByPartition:
 		return []string{s.Partition}
+	case ByWorkflow:
+		return []string{s.Workflow}
 	}
 	for _, r := range s.Routes {
 		if by == ByQueue && q.selectsRoute(r) {
