@@ -247,10 +247,12 @@ func (d *dashboard) back(text string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.Query().Encode()}).String()
 }
 
-// refuse renders the reason why an action failed. It keeps the input of a form that submits a job.
+// refuse renders the reason why an action failed. It keeps the input of a form that submits a job
+// or a signal.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
 	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: csrfToken(w, r), Namespace: r.PostForm.Get("namespace")}
-	if do := r.PostForm.Get("do"); do == "task.run" || do == "job.again" || do == "workflow.run" {
+	switch r.PostForm.Get("do") {
+	case "task.run", "job.again", "workflow.run", "job.signal", "link.create":
 		f.Typed = r.PostForm
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

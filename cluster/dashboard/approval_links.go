@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -61,6 +62,9 @@ func answersField(form url.Values) (all []*apiv1.Answer, err error) {
 		value, err := inputField(url.Values{"input": {cmp.Or(text, "null")}})
 		if err != nil {
 			return nil, errors.New("invalid answer " + label + `: use LABEL=JSON, such as Yes=true or Yes={"by":"card"}`)
+		}
+		if err := checkSignalFields(form, value); err != nil {
+			return nil, fmt.Errorf("the link was not created: in the answer %.80q, %w", label, err)
 		}
 		all = append(all, &apiv1.Answer{Label: strings.TrimSpace(label), Value: value})
 	}

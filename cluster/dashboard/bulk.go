@@ -7,22 +7,21 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-const (
-	// bulkConcurrency is how many API calls of an action on selected jobs run at once.
-	bulkConcurrency = 32
-	// bulkCountTimeout limits the count on a confirmation page.
-	bulkCountTimeout = 10 * time.Second
-)
+// bulkCountTimeout limits the search for the jobs of a filter.
+const bulkCountTimeout = 10 * time.Second
+
+var errPageExpired = notFound("the page has expired: go back and reload it")
 
 // bulkAction is an action on many jobs, with a description of its effect and the states to which it
 // applies.
@@ -90,6 +89,7 @@ type bulkView struct {
 	From      string // the journal entry of a rewind
 	Cutoff    int64  // excludes the jobs that are submitted after the count
 	Partial   bool   // the count has timed out
+	Rate      int    // jobs per second
 	Rejected  uint64
 	Rejection string
 }
@@ -103,7 +103,7 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, 
 	}
 	v := &bulkView{
 		filter: filterOf(q), Do: q.Get("do"), Button: b.Button, Becomes: b.Becomes, ID: ulid.Make().String(),
-		Selection: q.Has("selected"), From: q.Get("from"),
+		Selection: q.Has("selected"), From: q.Get("from"), Rate: defaultBulkRate,
 	}
 	if v.Selection {
 		return v, d.selected(ctx, v, q["job"])
@@ -112,11 +112,20 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, 
 	if err != nil {
 		return nil, err
 	}
-	v.Matching = bulk.Describe(op.GetFilter())
+	v.Matching = describeFilter(op.GetFilter())
 	if v.Do == "rewind" && v.From == "" { // the page asks for the entry first
 		return v, nil
 	}
 	return v, d.countBulk(ctx, v, op)
+}
+
+// describeFilter returns a filter in words, with its state named as on all pages.
+func describeFilter(q *apiv1.ListJobsRequest) string {
+	if q.GetState() != "" {
+		q = proto.CloneOf(q)
+		q.State = format.State(q.State)
+	}
+	return bulk.Describe(q)
 }
 
 // operation returns the bulk operation for the filter in a query or form.
@@ -186,7 +195,7 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 		return "", err
 	}
 	if op.Cutoff, err = strconv.ParseInt(form.Get("cutoff"), 10, 64); err != nil {
-		return "", notFound("the page has expired: go back and reload it")
+		return "", errPageExpired
 	}
 	rate, err := strconv.ParseUint(form.Get("rate"), 10, 32)
 	if err != nil {
@@ -197,6 +206,9 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 		Id: form.Get("name"), Namespace: f.Namespace, Operation: op, Jobs: uint32(rate), PeriodMs: 1000,
 		Reason: actionReason, Expected: expected,
 	})
+	if connect.CodeOf(err) == connect.CodePermissionDenied && b.each != nil {
+		return f.Address("jobs"), d.applyDirectly(ctx, b, form, rate, expected)
+	}
 	return address("bulks", "namespace", f.Namespace), err
 }
 
@@ -204,33 +216,10 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 func (d *dashboard) bulkOperations(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	res, err := call(ctx, d.api.ListBulks, &apiv1.ListBulksRequest{Namespace: q.Get("namespace"), Consistency: stale})
 	slices.Reverse(res.GetBulks())
+	for _, b := range res.GetBulks() {
+		if filter := b.GetRequest().GetOperation().GetFilter(); filter != nil {
+			b.Filter = describeFilter(filter)
+		}
+	}
 	return res, err
-}
-
-// each runs an action on jobs, and reports how many it failed for.
-func (d *dashboard) each(ctx context.Context, act action, namespace string, ids []string) error {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var failed int
-	var first error
-	slots := make(chan struct{}, bulkConcurrency)
-	for _, id := range ids {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if _, err := act(ctx, d.api, url.Values{"name": {id}, "namespace": {namespace}}); err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				failed++
-				if first == nil {
-					first = err
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if failed > 0 {
-		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), errorText(first))
-	}
-	return nil
 }

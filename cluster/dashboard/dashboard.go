@@ -90,8 +90,7 @@ type page struct {
 type dashboard struct {
 	api   apiv1connect.FanfoldHandler
 	pages map[string]page // by file name
-	order []string
-	live  chan struct{} // semaphore that limits the live streams
+	live  chan struct{}   // semaphore that limits the live streams
 
 	streams func() apiv1connect.FanfoldClient
 	clocks  clocks
@@ -116,8 +115,8 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"retry", page{"Retry job", d.retry, "jobs"}},
 		{"fork", page{"Fork job", d.fork, "jobs"}},
 		{"retries", page{"Retries", d.retries, "retries"}},
-		{"dead", page{"Dead jobs", d.dead, "dead"}},
-		{"deadjobs", page{"Dead jobs", d.deadJobs, "dead"}},
+		{"dead", page{"Failed jobs", d.dead, "dead"}},
+		{"deadjobs", page{"Failed jobs", d.deadJobs, "dead"}},
 		{"queues", page{"Queues", d.queues, "queues"}},
 		{"queue", page{"Queue", d.queue, "queues"}},
 		{"workflows", page{"Workflows", d.workflows, "workflows"}},
@@ -139,7 +138,7 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"tokens", page{"Tokens", d.tokens, "cluster"}},
 		{"audit", page{"Audit log", d.audit, "cluster"}},
 	} {
-		d.pages[p.name], d.order = p.page, append(d.order, p.name)
+		d.pages[p.name] = p.page
 	}
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
@@ -178,6 +177,7 @@ type frame struct {
 	Heading     string // names the page's subject; if empty, Title does
 	Section     link   // the menu entry
 	Menu        []link
+	MoreMenu    []link
 	Token       string
 	Back        string // this page's relative address, with its query
 	Namespace   string
@@ -195,6 +195,20 @@ type frame struct {
 type link struct {
 	Name, Title string
 	Here        bool
+}
+
+// The menu shows the pages that every application needs, and folds the others under "More". It is
+// the same on all nodes, because an embedded one has every feature too.
+var (
+	mainMenu = []string{"overview", "jobs", "retries", "dead", "workflows", "schedules", "queues", "workers"}
+	moreMenu = []string{"tasktypes", "limits", "batches", "webhooks", "namespaces", "cluster"}
+)
+
+func (d *dashboard) menu(names []string, current string) (links []link) {
+	for _, name := range names {
+		links = append(links, link{Name: name, Title: d.pages[name].title, Here: name == current})
+	}
+	return links
 }
 
 func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
@@ -228,11 +242,8 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	if len(q) > 0 {
 		f.Back += "?" + q.Encode()
 	}
-	for _, n := range d.order {
-		if d.pages[n].menu == n {
-			f.Menu = append(f.Menu, link{n, d.pages[n].title, n == p.menu})
-		}
-	}
+	f.Menu = d.menu(mainMenu, p.menu)
+	f.MoreMenu = d.menu(moreMenu, p.menu)
 	f.Section = link{p.menu, d.pages[p.menu].title, p.menu == name}
 	f.Decoder, _ = decoderOf(r)
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)

@@ -71,8 +71,10 @@ func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (an
 			v.Reasons = slices.DeleteFunc(v.Reasons, func(r *apiv1.Reason) bool { return r.GetJob() == "" })
 		}
 		v.Waits = d.waits(ctx, j)
+		d.fillSignalForms(ctx, j, v.Waits)
 		v.Tree.AwaitedSignals(func(name string, wait *apiv1.JournalEntry) {
-			v.Waits = firstOf(append(v.Waits, signalWait{name, wait.GetStartedMs(), wait.GetDueMs()}), maxSignalWaits).Rows
+			one := signalWait{Signal: name, SinceMs: wait.GetStartedMs(), UntilMs: wait.GetDueMs()}
+			v.Waits = firstOf(append(v.Waits, one), maxSignalWaits).Rows
 		})
 	}
 	d.loadTab(ctx, v)
@@ -215,30 +217,6 @@ func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState)
 
 // maxSlowestSelected is how many of a map's slowest items the job page shows.
 const maxSlowestSelected = 5
-
-// signalWait is a step that waits for a signal.
-type signalWait struct {
-	Signal           string
-	SinceMs, UntilMs int64 // 0 if unknown
-}
-
-// maxSignalWaits limits the waiting steps that a page shows.
-const maxSignalWaits = 5
-
-func (d *dashboard) waits(ctx context.Context, job *apiv1.JobStatus) (all []signalWait) {
-	for _, s := range job.GetSteps() {
-		if s.GetKind() != "signal" || s.GetState() != "WAITING" || len(all) == maxSignalWaits {
-			continue
-		}
-		one := signalWait{Signal: s.GetTask(), UntilMs: s.GetDueMs()}
-		why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: job.GetId(), Namespace: job.GetNamespace(), Step: s.GetName()})
-		if err == nil && len(why.GetReasons()) > 0 {
-			one.SinceMs = why.GetReasons()[0].GetSinceMs()
-		}
-		all = append(all, one)
-	}
-	return all
-}
 
 // rootTrace is traceJob for the job that a user has asked for, which may have been submitted so
 // recently that only the leader has it.

@@ -99,18 +99,6 @@ func moveJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 	return "", err
 }
 
-// sendSignal sends a signal to a job.
-func sendSignal(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	value, err := inputField(form)
-	if err != nil {
-		return "", err
-	}
-	_, err = call(ctx, api.SendSignal, &apiv1.SendSignalRequest{
-		Namespace: form.Get("namespace"), Id: form.Get("name"), Name: form.Get("signal"), Value: value, By: actionReason,
-	})
-	return "", err
-}
-
 // runTask submits a job of one task.
 func runTask(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	graph, err := oneTask(form.Get("name"), form.Get("queue"))

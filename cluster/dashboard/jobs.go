@@ -8,18 +8,18 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// jobStates are the tabs of the jobs page. Rare ones appear only when they have jobs.
-var jobStates = []struct {
-	state, title string
-	rare         bool
-}{
-	{"RUNNING", "Running", true}, {"PENDING", "Pending", false}, {"THROTTLED", "Throttled", false}, {"STARTED", "Started", false}, {"RETRY", "Retry", false},
-	{"SCHEDULED", "Scheduled", false}, {"WAITING", "Waiting", false}, {"PAUSED", "Paused", true}, {"COMPENSATING", "Compensating", true},
-	{"SUCCESS", "Succeeded", false}, {"FAILURE", "Failed", false}, {"CANCELED", "Canceled", false},
-}
+// jobStates are the tabs of the jobs page. The rareStates appear only when they have jobs.
+var (
+	jobStates = []string{
+		"RUNNING", "PENDING", "THROTTLED", "STARTED", "RETRY", "SCHEDULED", "WAITING", "PAUSED", "COMPENSATING",
+		"SUCCESS", "FAILURE", "CANCELED",
+	}
+	rareStates = []string{"RUNNING", "PAUSED", "COMPENSATING"}
+)
 
 // countsView is a row of links to the jobs of a filter, by state.
 type countsView struct {
@@ -49,9 +49,12 @@ func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsVie
 	}
 	v.Tabs = []tab{{Title: "All", Href: f.Address("jobs", "state", ""), Count: v.total.GetJobs(), Here: f.State == ""}}
 	for _, s := range jobStates {
-		t := tab{Title: s.title, Href: f.Address("jobs", "state", s.state), Count: v.total.GetStates()[s.state], Here: f.State == s.state}
+		t := tab{
+			Title: format.State(s), Href: f.Address("jobs", "state", s), Count: v.total.GetStates()[s],
+			Here: f.State == s,
+		}
 		// RUNNING is the sum of several tabs.
-		if t.Here || !s.rare || s.state != "RUNNING" && (t.Count > 0 || !v.Counted) {
+		if t.Here || !slices.Contains(rareStates, s) || s != "RUNNING" && (t.Count > 0 || !v.Counted) {
 			v.Tabs = append(v.Tabs, t)
 		}
 	}
@@ -61,6 +64,7 @@ func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsVie
 type jobsView struct {
 	filter
 	jobList
+	Rows     []jobRow
 	Counts   *countsView
 	Bulks    []string // actions that apply to all jobs of the filter
 	Selected []string // actions that apply to some job on this page
@@ -76,6 +80,7 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 	if v.Counts, err = d.counts(ctx, v.filter, ""); err != nil {
 		return nil, err
 	}
+	v.Rows = d.jobRows(ctx, v.Jobs)
 	for _, do := range bulkOrder {
 		if len(v.Jobs) > 0 && bulks[do].offeredFor(v.filter) {
 			v.Bulks = append(v.Bulks, do)
@@ -86,34 +91,6 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 	}
 	state.recordCost(time.Since(began))
 	return v, nil
-}
-
-// lastError is the error that ended a job, or else that of a failed attempt.
-func lastError(j *apiv1.JobStatus) string {
-	if text := j.GetError().GetMessage(); text != "" {
-		return text
-	}
-	if text := j.GetActivity().GetLastError(); text != "" {
-		return text
-	}
-	for _, s := range j.GetSteps() {
-		if text := s.GetError().GetMessage(); text != "" {
-			return text
-		}
-	}
-	return ""
-}
-
-// attempt returns a job's current attempt or, for a finished job, the most attempts that any step
-// took.
-func attempt(j *apiv1.JobStatus) (n uint32) {
-	if j.GetActivity() != nil {
-		return j.GetActivity().GetAttempt()
-	}
-	for _, s := range j.GetSteps() {
-		n = max(n, s.GetAttempts())
-	}
-	return n
 }
 
 type retriesView struct {

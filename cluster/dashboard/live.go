@@ -11,15 +11,17 @@ import (
 const (
 	minRefreshDelay = time.Second
 	maxRefreshDelay = 5 * time.Second
-	// maxLiveStreams limits the pages that are updated live. Further pages stay as they were
-	// loaded.
+	// maxLiveStreams limits the pages that are updated live. Further pages say that they are not.
 	maxLiveStreams = 200
 	// streamLifetime is how long a stream lasts. The browser then opens another, which avoids the
 	// timeouts of proxies.
 	streamLifetime = 10 * time.Minute
+	// heartbeat tells a page that it is still current. Writing it detects a client that has left.
+	heartbeat = "event: unchanged\ndata:\n\n"
 )
 
-// stream sends a page's content as a server-sent event whenever it changes.
+// stream sends a page's content as a server-sent event whenever it changes. With live=once it ends
+// after the first, so that a page can poll through a proxy that buffers responses.
 func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, p page) {
 	select {
 	case d.live <- struct{}{}:
@@ -50,7 +52,7 @@ func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, 
 			if _, err := fmt.Fprintf(w, "data: %s\n\n", text); err != nil {
 				return
 			}
-		} else if _, err := fmt.Fprint(w, ":\n\n"); err != nil { // detects a client that has left
+		} else if _, err := fmt.Fprint(w, heartbeat); err != nil {
 			return
 		}
 		if c := state.changed; c != nil && (c.Fresh || len(c.Runs) > 0) {
@@ -62,7 +64,7 @@ func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, 
 				return
 			}
 		}
-		if flush.Flush() != nil {
+		if flush.Flush() != nil || r.URL.Query().Get("live") == "once" {
 			return
 		}
 		select {

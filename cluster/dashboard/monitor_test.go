@@ -49,7 +49,7 @@ func TestJobs_TabsKeepTheFilter(t *testing.T) {
 	_, at := serve(t)
 	_, body := get(t, at+"jobs?queue=mail&state=pending")
 	for _, want := range []string{
-		`href="jobs?queue=mail">All`, `href="jobs?queue=mail&amp;state=PENDING" aria-current="true">Pending <span class="count pending">1,200`,
+		`href="jobs?queue=mail">All`, `href="jobs?queue=mail&amp;state=PENDING" aria-current="true">Queued <span class="count queued">1,200`,
 	} {
 		if !strings.Contains(body, want) {
 			t.Errorf("no %s in\n%s", want, body)

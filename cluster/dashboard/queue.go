@@ -30,7 +30,7 @@ type workload struct {
 	History *historyView
 	Recent  *apiv1.HistoryPoint // the last ten minutes
 	Retries *retriesView
-	Jobs    []*apiv1.JobStatus
+	Jobs    []jobRow
 	Workers lines[*apiv1.Worker]
 	Limits  []limitRow
 }
@@ -61,7 +61,7 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 	if err != nil {
 		return nil, err
 	}
-	v.Jobs = jobs.Jobs
+	v.Jobs = d.jobRows(ctx, jobs.Jobs)
 	workers, err := d.listWorkers(ctx, f.Namespace)
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (d *dashboard) whyWaiting(ctx context.Context, of filter, groups []*apiv1.J
 				}
 			}
 			if state == "PENDING" {
-				a.Title = format.Plural(n, "job") + " of " + f.Task + " pending"
+				a.Title = format.Plural(n, "job") + " of " + f.Task + " queued"
 				why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: job.GetId(), Namespace: f.Namespace, Step: job.GetActivity().GetStep()})
 				if err == nil && len(why.GetReasons()) > 0 { // without a leader, the activity's text is used
 					a.Severe, a.Text = why.GetReasons()[0].GetCode() == "NO_WORKER", why.GetReasons()[0].GetText()

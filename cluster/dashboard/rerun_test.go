@@ -80,7 +80,7 @@ func TestRetry_ShowsThePlanBeforeItActs(t *testing.T) {
 	n, at := serveRerun(t)
 	page := "retry?id=" + id
 	form := confirmation(t, at+page,
-		"pay|KEEP|it succeeded", "ship|RESUME|"+evil, "ship > pack|RESUME|it did not finish; keeps 3 of 4 items")
+		"pay|Keep|it succeeded", "ship|Resume|"+evil, "ship > pack|Resume|it did not finish; keeps 3 of 4 items")
 	if len(n.done) > 0 {
 		t.Fatalf("the confirmation page did %q", n.done)
 	}
@@ -95,9 +95,9 @@ func TestFork_ShowsThePlanOfTheChosenStep(t *testing.T) {
 	if _, body := get(t, at+"job?id="+id); !strings.Contains(body, `<form action="fork">`) || strings.Contains(body, `"job.fork"`) {
 		t.Errorf("the job's page does not lead to the confirmation:\n%s", body)
 	}
-	confirmation(t, at+"fork?from=ship&id="+id, "pay|KEEP|it succeeded", "ship|RUN|same input")
+	confirmation(t, at+"fork?from=ship&id="+id, "pay|Keep|it succeeded", "ship|Run|same input")
 	page := "fork?new_input=on&id=" + id + "&from=" + url.QueryEscape(evil)
-	form := confirmation(t, at+page, "pay|KEEP|it succeeded", evil+"|RUN|new input")
+	form := confirmation(t, at+page, "pay|Keep|it succeeded", evil+"|Run|new input")
 	form.Set("input", "7")
 	_, to, _ := submit(t, at, page, form)
 	if to != "job?id=NEW" || !slices.Equal(n.done, []string{"fork " + id + " " + evil + " 7"}) {

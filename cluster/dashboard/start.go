@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -99,13 +98,11 @@ func (d *dashboard) runAgain(ctx context.Context, api apiv1connect.FanfoldHandle
 	if err != nil {
 		return "", err
 	}
-	graph, err := d.read(ctx, &apiv1.ReadValueRequest{
-		Id: form.Get("name"), Namespace: form.Get("namespace"), What: &apiv1.ReadValueRequest_Graph{Graph: true},
-	}, dag.MaxEncoded)
+	graph, err := d.encodedGraph(ctx, form.Get("name"), form.Get("namespace"))
 	if err != nil {
 		return "", err
 	}
-	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Graph: []byte(graph.Text)}, input)
+	return newJob(ctx, api, &apiv1.Job{Namespace: form.Get("namespace"), Graph: graph}, input)
 }
 
 // newJob submits a job, and returns the address of its page.

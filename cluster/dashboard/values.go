@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -87,6 +88,20 @@ func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit i
 		return value{string(text[:limit]), true}, nil
 	}
 	return value{Text: string(text)}, stream.Err()
+}
+
+func (d *dashboard) encodedGraph(ctx context.Context, id, ns string) ([]byte, error) {
+	q := &apiv1.ReadValueRequest{Id: id, Namespace: ns, What: &apiv1.ReadValueRequest_Graph{Graph: true}}
+	graph, err := d.read(ctx, q, dag.MaxEncoded)
+	return []byte(graph.Text), err
+}
+
+func (d *dashboard) graphOf(ctx context.Context, j *apiv1.JobStatus) (*dag.Graph, error) {
+	encoded, err := d.encodedGraph(ctx, j.GetId(), j.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	return dag.Decode(encoded)
 }
 
 // itemSearchTimeout limits the search for the input of a finished item, so that the rest of the page

@@ -14,17 +14,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-func (d *dashboard) workflows(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	defer state.timed()()
-	res, err := call(ctx, d.api.ListWorkflows, &apiv1.ListWorkflowsRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	return first(res.GetWorkflows()), err
-}
-
 // workflowView is a registered workflow with its recent jobs.
 type workflowView struct {
 	*apiv1.Workflow
 	Drawing *drawing.Drawing // nil if the graph is too large
-	Jobs    []*apiv1.JobStatus
+	Jobs    []jobRow
 	// Of those jobs. The durations are of the successful ones.
 	Succeeded, Failed   int
 	MedianMS, LongestMS int64
@@ -50,7 +44,8 @@ func (d *dashboard) workflow(ctx context.Context, q url.Values, state *pageState
 		return nil, err
 	}
 	recent, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", maxRows, lastJobTimeout)
-	v := &workflowView{Workflow: res.GetWorkflow(), Drawing: drawing.Draw(jobtree.OfGraph(graph)), Jobs: recent.Jobs}
+	v := &workflowView{Workflow: res.GetWorkflow(), Drawing: drawing.Draw(jobtree.OfGraph(graph))}
+	v.Jobs = d.jobRows(ctx, recent.Jobs)
 	var durations []int64
 	for _, j := range v.Jobs {
 		switch j.GetState() {

@@ -97,7 +97,7 @@ func TestIncidents_AreSevereUntilTheyAreResolved(t *testing.T) {
 			s.worker("w", s.task("mail"))
 			s.submit("mail", 250, behavior{Fault: "die"})
 			time.Sleep(16 * time.Minute)
-			s.resolve(s.alerts("DEAD_JOBS", "250 dead jobs", "status 401"))
+			s.resolve(s.alerts("DEAD_JOBS", "250 failed jobs", "status 401"))
 		},
 		"a queue is at its quota":     func(s *site) { playQuota(s, "queue set default --budget jobs=2,bytes=1GB") },
 		"a namespace is at its quota": func(s *site) { playQuota(s, "namespace set default --jobs 2") },
@@ -239,7 +239,7 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 			threeWorkers(s)
 			s.submit("mail", 3, behavior{Fault: "gone"})
 			s.healthyFor(time.Second)
-			s.contains(s.get("/ui/overview"), "Workflow mail has 3 dead jobs")
+			s.contains(s.get("/ui/overview"), "Workflow mail has 3 failed jobs")
 			s.submit("mail", 27, behavior{Fault: "die"})
 			s.healthyFor(6 * time.Minute)
 			trickle(s, 10, 5*time.Second)
@@ -268,7 +268,7 @@ func TestHealthyCluster_HasNoSevereProblem(t *testing.T) {
 				s.healthyFor(5 * time.Second)
 			}
 			p := s.listed("DEAD_JOBS")
-			s.contains(p.Title+p.Command, "100 dead jobs", "dead groups")
+			s.contains(p.Title+p.Command, "100 failed jobs", "dead groups")
 		},
 		"deploys": func(s *site) {
 			units := []sdk.Registrable{s.task("export"), s.startFunction(100, 40*time.Second)}

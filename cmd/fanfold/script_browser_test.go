@@ -134,12 +134,18 @@ func scriptOpen(ts *testscript.TestScript, neg bool, args []string) {
 		func(got string) bool { return got == "complete "+address })
 }
 
-// [!] sees REGEXP: waits until the page contains a text or, with !, until it does not.
+// [!] sees REGEXP [SELECTOR]: waits until the page, or one of its elements, contains a text or,
+// with !, until it does not.
 func scriptSees(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	want := regexp.MustCompile(args[0])
+	selector := "main"
+	if len(args) > 1 {
+		selector = args[1]
+	}
 	b.until(ts, fmt.Sprintf("it does not come to %q (not: %t)", args[0], neg),
-		`document.querySelector("main").innerText`, func(got string) bool { return want.MatchString(got) != neg })
+		fmt.Sprintf("document.querySelector(%q).innerText", selector),
+		func(got string) bool { return want.MatchString(got) != neg })
 }
 
 // drawn: waits until the page's canvas has been drawn on.

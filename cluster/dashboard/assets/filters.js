@@ -16,11 +16,18 @@
 		return b;
 	}
 
+	// A state is named as on its tab.
+	function describe([name, value]) {
+		const tabs = name === "state" ? [...document.querySelectorAll(".tabs a")] : [];
+		const tab = tabs.find((a) => new URL(a.href).searchParams.get("state") === value);
+		return `${name} ${tab?.firstChild.textContent.trim() ?? value}`;
+	}
+
 	function show() {
 		const all = read();
 		const keep = (list) => localStorage.setItem("fanfold-filters", JSON.stringify(list.slice(-30)));
 		box.replaceChildren(...all.map((filter) => {
-			const words = [...new URLSearchParams(filter)].map(([name, value]) => `${name} ${value}`).join(", ");
+			const words = [...new URLSearchParams(filter)].map(describe).join(", ");
 			const link = document.createElement("a");
 			link.href = "jobs?" + filter;
 			link.textContent = words;

@@ -9,12 +9,39 @@ let empty = fields(); // as the page came
 let paused = false;
 let failures = 0;
 let stream, again;
+let unshown; // the latest content, until the page can take it
+let currentAt = new Date(); // when the page last matched the node's state
+let heard = false; // an update has arrived, so the way to the node works
+let polling = false;
+const silenceMs = 12000; // a node sends an event at least every 10 seconds
+const pollMs = 3000;
+
+// Says why the page is out of date, or nothing for "".
+function report(why) {
+	const notice = document.getElementById("stale");
+	const text = why && `${why} This page shows the state at ${currentAt.toISOString().slice(11, 19)} UTC.`;
+	if (notice.textContent !== text) notice.textContent = text; // screen readers announce each change
+}
+
+// An update would disturb a user who is confirming an action, filling in a form or copying a command.
+function busy() {
+	const at = document.activeElement;
+	return fields() !== empty || main.querySelector("details[open]:not(.json *)") ||
+		(main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea")) ||
+		(!getSelection().isCollapsed && getSelection().anchorNode.parentElement?.closest(".problems"));
+}
+
+function refresh() {
+	if (paused) return report("Updates are paused.");
+	if (unshown && busy()) return report("Updates wait while a form or selection is open.");
+	if (unshown) show(unshown);
+	unshown = undefined;
+	currentAt = new Date();
+	report("");
+}
 
 function show(html) {
-	// do not disturb a user who is confirming an action or filling in a form
 	const at = document.activeElement;
-	if (paused || fields() !== empty || main.querySelector("details[open]:not(.json *)") || (main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea"))) return;
-	if (!getSelection().isCollapsed && getSelection().anchorNode.parentElement?.closest(".problems")) return; // or copying a command
 	if (!document.dispatchEvent(new CustomEvent("update", { detail: html, cancelable: true }))) { // job.js applies it in place
 		empty = fields();
 		return;
@@ -32,32 +59,54 @@ function show(html) {
 	if (focus >= 0) reachable()[focus]?.focus({ preventScroll: true });
 }
 
+function disconnect() {
+	clearTimeout(again);
+	stream?.close();
+}
+
+// Browsers neither notice a silent stream, nor reconnect after a response that is not a stream.
+function reconnect(failed) {
+	disconnect();
+	failures++;
+	if (failed) report("Not updating: the server does not answer.");
+	if (!heard) polling = !polling; // a proxy or middleware may hold back a response until it ends
+	if (failures > 2 && nodes.length > 0) { // this node is gone
+		location.replace(nodes[Math.floor(Math.random() * nodes.length)] + document.body.dataset.page);
+		return;
+	}
+	again = setTimeout(connect, polling && !failed ? pollMs : 1000);
+}
+
+function expectEvent() {
+	clearTimeout(again);
+	again = setTimeout(() => reconnect(true), silenceMs);
+}
+
 function connect() {
 	const address = new URL(location.href);
-	address.searchParams.set("live", "1");
-	stream = new EventSource(address);
-	stream.onmessage = (message) => { failures = 0; show(JSON.parse(message.data)); };
-	stream.addEventListener("cells", (message) => document.dispatchEvent(new CustomEvent("cells", { detail: { news: JSON.parse(message.data), paused } }))); // for map.js
-	stream.onerror = () => {
-		// browsers do not reconnect after a response that is not a stream, so retry here
-		stream.close();
-		failures++;
-		if (failures > 2 && nodes.length > 0) {
-			location.replace(nodes[Math.floor(Math.random() * nodes.length)] + document.body.dataset.page); // this node is gone
-			return;
-		}
-		again = setTimeout(connect, 1000);
+	address.searchParams.set("live", polling ? "once" : "1");
+	let answered = false;
+	const receive = (message) => {
+		heard = answered = true;
+		failures = 0;
+		if (message.data) unshown = JSON.parse(message.data);
+		expectEvent();
+		refresh();
 	};
+	stream = new EventSource(address);
+	stream.onmessage = receive;
+	stream.addEventListener("unchanged", receive);
+	stream.addEventListener("cells", (message) => document.dispatchEvent(new CustomEvent("cells", { detail: { news: JSON.parse(message.data), paused } }))); // for map.js
+	stream.onerror = () => reconnect(!answered);
+	expectEvent();
 }
 
 // Hidden tabs close their streams: a browser allows six connections per server, so a seventh tab would hang.
 function follow() {
-	clearTimeout(again);
-	stream?.close();
+	disconnect();
 	if (!document.hidden) connect();
 }
 
-document.querySelector("header [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }); // a narrow menu scrolls
 button.hidden = false;
 button.addEventListener("click", () => {
 	paused = !paused;
@@ -65,6 +114,6 @@ button.addEventListener("click", () => {
 	button.setAttribute("aria-pressed", String(paused));
 });
 document.addEventListener("visibilitychange", follow);
-document.addEventListener("leaving", () => { clearTimeout(again); stream?.close(); }); // job.js is changing the page's address
+document.addEventListener("leaving", disconnect); // job.js is changing the page's address
 document.addEventListener("arrived", () => { empty = fields(); follow(); });
 follow();

@@ -1,7 +1,7 @@
 // Draws the items of a map, a pixel or a square each, from the changes in the page's stream.
 "use strict";
 {
-	const names = ["is waiting", "is done", "was discarded", "is running", "is waiting to retry", "is dead"];
+	const names = ["is queued", "has succeeded", "was discarded", "is running", "is retrying", "has failed"];
 	const low = 440, tall = 900; // pixels: of squares, and of points; more items than fit share points
 	const marked = 3; // states from here on are seen among a million others: their points are larger
 	const themes = matchMedia("(prefers-color-scheme: dark)");

@@ -15,7 +15,7 @@ const manyDead = 1000
 func (f *Facts) deadJobs() (all []found) {
 	for _, w := range f.Dead {
 		name := w.Newest.Workflow
-		count := humanize.Plural(w.Jobs, "dead job")
+		count := humanize.Plural(w.Jobs, "failed job")
 		if f.MoreDead {
 			count = "at least " + count
 		}

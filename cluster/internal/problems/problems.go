@@ -92,7 +92,7 @@ var checks = []check{
 	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
 	{"NOT_COMPENSATED", (*Facts).failedCompensations, "more workflows have failed compensations", []string{"dead", "list"}},
-	{"DEAD_JOBS", (*Facts).deadJobs, "more workflows have dead jobs", []string{"dead", "groups"}},
+	{"DEAD_JOBS", (*Facts).deadJobs, "more workflows have failed jobs", []string{"dead", "groups"}},
 	{"QUOTA_FULL", (*Facts).fullQuotas, "more queues reject new jobs", []string{"queue", "list"}},
 	{"WEBHOOK_FAILING", (*Facts).failingEndpoints, "more endpoints fail", []string{"webhook", "endpoint", "list"}},
 	{"SCHEDULE_REJECTED", (*Facts).rejectedSchedules, "more schedules lost a run", []string{"schedule", "list"}},

@@ -80,7 +80,7 @@ func New(h *apiv1.GetHistoryResponse) *Set {
 	s.Charts = []Chart{
 		draw(Chart{Title: "Throughput", Unit: per, Bars: true}, h, format.CompactCount, source{"succeeded", "good", count((*point).GetSucceeded)}),
 		draw(Chart{Title: "Failures", Unit: per, Bars: true, Errors: true}, h, format.CompactCount, source{"failed", "bad", count((*point).GetFailed)}),
-		draw(Chart{Title: "Backlog", Unit: "waiting tasks", Bars: true}, h, format.CompactCount, source{"waiting", "odd", count((*point).GetBacklog)}),
+		draw(Chart{Title: "Backlog", Unit: "queued tasks", Bars: true}, h, format.CompactCount, source{"queued", "odd", count((*point).GetBacklog)}),
 		draw(Chart{Title: "Wait time"}, h, format.CompactMillis, source{"p99", "high", wait((*point).GetWaitP99Ms)},
 			source{"median", "mid", wait((*point).GetWaitP50Ms)}),
 		draw(Chart{Title: "Run time"}, h, format.CompactMillis, source{"p99", "high", run((*point).GetRunP99Ms)},

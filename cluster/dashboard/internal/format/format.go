@@ -1,5 +1,5 @@
-// Package format formats numbers, sizes and durations for the dashboard. The Compact functions are
-// for chart labels, which have little room.
+// Package format formats numbers, sizes, durations and states for the dashboard. The Compact
+// functions are for chart labels, which have little room.
 package format
 
 import (

@@ -1,0 +1,98 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+)
+
+const (
+	// bulkConcurrency is how many API calls of an action on several jobs run at once.
+	bulkConcurrency = 32
+	// maxDirectJobs is how many jobs one form changes without a bulk operation.
+	maxDirectJobs = 10_000
+	// defaultBulkRate is the number of jobs per second that the confirmation page proposes.
+	defaultBulkRate = 5000
+)
+
+// applyDirectly applies an action to the jobs of a filter with one call for each, which the API
+// authorizes by itself. It serves users who may change jobs but not start a bulk operation: the
+// role submit may cancel, and a token that is scoped to queues need not name one. expected is the
+// number of jobs that the user has confirmed, or 0.
+func (d *dashboard) applyDirectly(ctx context.Context, b bulkAction, form url.Values, rate, expected uint64) error {
+	// The form's cutoff is on the cluster's own clock, so the time comes from the operation's ID.
+	confirmation, err := ulid.ParseStrict(form.Get("name"))
+	if err != nil {
+		return errPageExpired
+	}
+	f := filterOf(form)
+	ids, more, err := d.affectedJobs(ctx, b, f, int64(confirmation.Time()))
+	switch found := uint64(len(ids)); {
+	case err != nil:
+		return err
+	case rate < min(found, defaultBulkRate):
+		return errors.New("you may not start a bulk operation, which a lower rate needs: leave the rate unchanged")
+	case f.Text != "" && expected > 0 && found > expected:
+		// A list finds the text customer=42 in customer=420, which the count has left out.
+		return fmt.Errorf("the search finds %d jobs, but you have confirmed %d: narrow it", found, expected)
+	}
+	if err := d.each(ctx, b.each, f.Namespace, ids); err != nil || !more {
+		return err
+	}
+	return fmt.Errorf("the action was applied to %d jobs, and more may match: repeat it for the rest", len(ids))
+}
+
+// affectedJobs lists the jobs of a filter that existed at a time, and to which an action applies.
+func (d *dashboard) affectedJobs(
+	ctx context.Context, b bulkAction, f filter, atMS int64,
+) (ids []string, more bool, err error) {
+	var page jobList
+	for began := time.Now(); len(ids) < maxDirectJobs && time.Since(began) < bulkCountTimeout; {
+		page, err = d.find(ctx, f, page.Next, maxDirectJobs-len(ids), listTimeout)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, j := range page.Jobs {
+			if j.GetCreatedMs() <= atMS && b.appliesTo(j) {
+				ids = append(ids, j.GetId())
+			}
+		}
+		if page.Next == "" {
+			break
+		}
+	}
+	return ids, page.Next != "", nil
+}
+
+// each runs an action on jobs, and reports how many it failed for.
+func (d *dashboard) each(ctx context.Context, act action, namespace string, ids []string) error {
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	var failed int
+	var first error
+	slots := make(chan struct{}, bulkConcurrency)
+	for _, id := range ids {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			if _, err := act(ctx, d.api, url.Values{"name": {id}, "namespace": {namespace}}); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				failed++
+				if first == nil {
+					first = err
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if failed > 0 {
+		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), errorText(first))
+	}
+	return nil
+}
