@@ -3,7 +3,7 @@
 //
 // # Start here
 //
-// A first program needs ten names:
+// A first program needs ten names. Each has an example that is a complete program.
 //
 //   - [NewTask] declares a task: a name and a Go function.
 //   - [NewWorkflow] connects tasks into a workflow.
@@ -15,6 +15,24 @@
 //   - [Workflow.Submit] starts a job, as does [Task.Submit] for a single task.
 //   - [Job.Await] waits for a job's result.
 //   - [Retry] sets how a failed task is retried.
+//
+// # Packages
+//
+// Ten packages are for applications: this one, and the following.
+//
+//   - [github.com/fanfold/fanfold/sdk/embedded] runs a node inside the application.
+//   - [github.com/fanfold/fanfold/sdk/durable] runs workflows that are ordinary Go functions.
+//   - [github.com/fanfold/fanfold/sdk/sdktest] tests tasks and workflows without a server.
+//   - [github.com/fanfold/fanfold/sdk/outbox] enqueues jobs in a PostgreSQL transaction.
+//   - [github.com/fanfold/fanfold/sdk/data] runs map-reduce jobs over files.
+//   - [github.com/fanfold/fanfold/sdk/data/parquet] adds Parquet input and output to them.
+//   - [github.com/fanfold/fanfold/sdk/data/s3] adds object storage to them.
+//   - [github.com/fanfold/fanfold/sdk/otel] adds OpenTelemetry tracing.
+//   - [github.com/fanfold/fanfold/sdk/webhook] signs and verifies webhooks.
+//
+// Packages dag (workflow graphs) and sdk/api/v1 (the API's messages, with its stubs in
+// apiv1connect) are supported too. The module's other packages are server internals, SDK plumbing,
+// test tooling or examples, as their first sentence says.
 //
 // # Overview
 //
@@ -112,17 +130,15 @@
 //
 // # Managing jobs
 //
-//   - Status and search: [Client.Status], [Client.Watch], [Client.List], [Attributes], [NewView].
+//   - Status and search: [Client.Status], [StateOf], [Client.Watch], [Client.List], [Attributes],
+//     [NewView].
 //   - Diagnosis: [Client.Explain], [Client.Logs], [Client.Attempts].
 //   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.Fork],
 //     [Client.ChangeInput].
 //   - Dead-letter queue: [Client.Dead], [Client.StartRedrive].
 //   - Errors: [JobError], [DeclareError], [APIError], and sentinels such as [ErrNotFound].
 //
-// # Related packages
-//
-// Package sdk/durable writes workflows as ordinary Go functions, sdk/data runs map-reduce over
-// files, sdk/sdktest tests workflows without a cluster, and sdk/otel adds OpenTelemetry tracing.
+// # Side effects
 //
 // This package reads the environment only in [FromEnv], has no side effects on import, and does not
 // import the server.

@@ -28,8 +28,8 @@ var (
 	ErrExists = errors.New("exists")
 	// ErrTooLarge means that a payload exceeds 64 MiB, or a graph exceeds its limits.
 	ErrTooLarge = errors.New("too large")
-	// ErrTypeMismatch means that a task name is in use with other types. Only clusters at version 1
-	// return it.
+	// ErrTypeMismatch means that the reply to durable.Request does not fit its Go type. A cluster
+	// at version 1 also returns it if a task name is in use with other types.
 	ErrTypeMismatch = errors.New("type mismatch")
 	// ErrNotEnded means that the job has not finished.
 	ErrNotEnded = errors.New("not ended")

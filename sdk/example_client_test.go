@@ -213,6 +213,28 @@ func ExampleClient_Status() {
 	// add fold SUCCESS 1 of 1
 }
 
+func ExampleStateOf() {
+	ctx := context.Background()
+	job, err := double.Submit(ctx, exampleClient(), 3, sdk.RunIn(time.Hour))
+	if err != nil {
+		log.Fatal(err)
+	}
+	for status, err := range job.Watch(ctx) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		switch sdk.StateOf(status) {
+		case sdk.Running:
+			if err := job.Cancel(ctx, "no longer needed"); err != nil {
+				log.Fatal(err)
+			}
+		case sdk.Canceled:
+			fmt.Println("canceled:", status.CancelReason)
+		}
+	}
+	// Output: canceled: no longer needed
+}
+
 func ExampleClient_Purge() {
 	ctx := context.Background()
 	defer runWorker(double)()

@@ -43,8 +43,13 @@ const (
 // Ended reports whether a job's state is final.
 func (s State) Ended() bool { return s == Success || s == Failure || s == Canceled }
 
-// JobStatus is the status of a job, as the API reports it.
+// JobStatus is the status of a job, as the API reports it. See [apiv1.JobStatus] for its fields,
+// and [StateOf] for its state as a [State].
 type JobStatus = apiv1.JobStatus
+
+// StateOf returns a job's state, for comparison with [Running], [Paused], [Success], [Failure] and
+// [Canceled]. It never returns an activity, such as [Waiting]. For a nil status it returns "".
+func StateOf(status *JobStatus) State { return State(status.GetState()) }
 
 // StepStatus is the status of one step of a job.
 type StepStatus = apiv1.StepStatus

@@ -199,7 +199,7 @@ func (d *reader) stream(ctx context.Context) error {
 			Client: d.name, Kind: opWatch, Key: d.job, Value: strconv.Itoa(number), Node: id, Begin: begin, End: d.l.History.Now(), Outcome: history.OK,
 			Index: stream.Msg().GetIndex(), Answer: statusText(status),
 		})
-		d.over = sdk.State(status.GetState()).Ended()
+		d.over = sdk.StateOf(status).Ended()
 		if d.over {
 			return nil
 		}

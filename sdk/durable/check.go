@@ -74,7 +74,7 @@ func Check(ctx context.Context, client *sdk.Client, units ...sdk.Registrable) (R
 				abort(err)
 				break
 			}
-			if sdk.State(job.State).Ended() {
+			if sdk.StateOf(job).Ended() {
 				continue
 			}
 			slots <- struct{}{}
@@ -158,7 +158,7 @@ func newChecker(units []sdk.Registrable) (*checker, error) {
 
 func (c *checker) checkJob(ctx context.Context, client *sdk.Client, id, function string) error {
 	job, err := client.Status(ctx, id)
-	if err != nil || sdk.State(job.State).Ended() {
+	if err != nil || sdk.StateOf(job).Ended() {
 		return err
 	}
 	for i, step := range job.Steps {

@@ -38,7 +38,10 @@ func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out
 
 // New is like [Define], but lenient: a replay ignores entries that the code no longer reaches, and runs
 // steps that it has added, with a warning. A job can thus take both sides of a changed branch. Where
-// it cannot continue, the job fails and is compensated. Prefer Define.
+// it cannot continue, the job fails and is compensated.
+//
+// Deprecated: Use [Define], which holds a job that the code no longer fits. If jobs are in flight,
+// run [Check] with the new declaration before you deploy it.
 func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
 	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)

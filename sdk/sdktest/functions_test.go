@@ -158,6 +158,7 @@ func TestFunctions_Limits(t *testing.T) {
 			}
 			return sum, err
 		})
+		//lint:ignore SA1019 at this limit New fails the job, whereas Define holds it
 		timers := durable.New("timers", func(ctx context.Context, n int) (int, error) {
 			for range n - 1 {
 				durable.After(ctx, time.Hour)
@@ -167,6 +168,7 @@ func TestFunctions_Limits(t *testing.T) {
 		})
 		var undone atomic.Int64
 		undo := sdk.NewTask("undo", func(context.Context, int) (int64, error) { return undone.Add(1), nil })
+		//lint:ignore SA1019 at this limit New fails the job, whereas Define holds it
 		saga := durable.New("saga", func(ctx context.Context, n int) (int, error) {
 			for i := range n {
 				durable.Compensate(ctx, "do", undo, i)

@@ -133,7 +133,7 @@ type diagnosis struct {
 
 func (h *harness) diagnose(ctx context.Context) (d diagnosis) {
 	for job, err := range h.client.List(ctx, sdk.JobFilter{}) {
-		if err != nil || sdk.State(job.GetState()).Ended() {
+		if err != nil || sdk.StateOf(job).Ended() {
 			continue
 		}
 		status, _ := h.client.Status(ctx, job.GetId())

@@ -88,7 +88,7 @@ func (m *machine) killAtHalf(ctx context.Context, job string) error {
 			return err
 		}
 		for _, step := range status.GetSteps() {
-			if step.GetName() != "map" || step.GetTotal() == 0 || 2*step.GetSucceeded() < step.GetTotal() || sdk.State(status.GetState()).Ended() {
+			if step.GetName() != "map" || step.GetTotal() == 0 || 2*step.GetSucceeded() < step.GetTotal() || sdk.StateOf(status).Ended() {
 				continue
 			}
 			if m.Kill != "leader" {

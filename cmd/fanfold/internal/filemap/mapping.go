@@ -78,7 +78,7 @@ func (m *mapping) runJobs(ctx context.Context) error {
 			err = m.executor.clean(ctx, id)
 			break
 		}
-		if sdk.State(last.GetState()) != sdk.Success {
+		if sdk.StateOf(last) != sdk.Success {
 			if err := m.printAll(m.in.list); err != nil {
 				return err
 			}
@@ -189,7 +189,7 @@ const maxListed = 20
 
 // failures prints the inputs that failed, and returns the error for an unsuccessful job.
 func (m *mapping) failures(last *sdk.JobStatus) error {
-	if sdk.State(last.GetState()) == sdk.Canceled && !m.halted {
+	if sdk.StateOf(last) == sdk.Canceled && !m.halted {
 		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", last.GetId(), last.GetCancelReason()))
 	}
 	// Unless the job ended early, every pending input has failed, even if no report arrived.

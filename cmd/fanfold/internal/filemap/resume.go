@@ -94,7 +94,7 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 	} else if err != nil {
 		return "", err
 	}
-	state := sdk.State(status.GetState())
+	state := sdk.StateOf(status)
 	unfinished := state != sdk.Success && state != sdk.Canceled
 	if m.Fresh || !m.journal.existed && !unfinished {
 		return "", m.abandon(ctx, id)

@@ -34,7 +34,7 @@ func (s *session) follow(ctx context.Context) error {
 		last = status
 		show(status)
 	}
-	if sdk.State(last.GetState()) != sdk.Success {
+	if sdk.StateOf(last) != sdk.Success {
 		return failure(last)
 	}
 	return nil

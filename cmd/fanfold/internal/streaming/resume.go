@@ -66,7 +66,7 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	state := sdk.State(status.GetState())
+	state := sdk.StateOf(status)
 	if s.Fresh || state == sdk.Canceled {
 		return false, s.discard(ctx, earlier)
 	}

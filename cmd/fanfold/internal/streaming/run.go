@@ -281,7 +281,7 @@ func (s *session) work(ctx context.Context) error {
 
 // failure is the error for a job that has ended without success.
 func failure(job *sdk.JobStatus) error {
-	if sdk.State(job.GetState()) == sdk.Canceled {
+	if sdk.StateOf(job) == sdk.Canceled {
 		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", job.GetId(), job.GetCancelReason()))
 	}
 	return exit.With(exit.JobFailed, "fix the cause and run the same command line to resume, or add --fresh to start over",
