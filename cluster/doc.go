@@ -1,5 +1,7 @@
-// Package cluster runs a Fanfold node: a replica of the state machine, kept consistent by Raft,
-// with the API on top and, while the node leads, the engine.
+// Package cluster (server internals) runs a Fanfold node: a replica of the state machine, kept
+// consistent by Raft, with the API on top and, while the node leads, the engine.
+//
+// To run a node inside an application, use package sdk/embedded.
 //
 // Open checks a Config and returns a Node. Node.Run in node.go lists everything that runs in it.
 //
@@ -14,14 +16,45 @@
 //	disk_space.go         backpressure when disks fill up
 //	restore.go            a new cluster from a backup
 //	offline_*.go          tools for the data directory of a stopped node
+//
+// Subdirectories:
+//
 //	api                   the API that a node serves
-//	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot
+//	authority             the certificate authority for mutual TLS
+//	backup                the format of backup files
+//	checks                health checks of a cluster
+//	dashboard             the web UI
+//	find                  full-text search over jobs
+//	glance                summaries that the command line and the dashboard both show
+//	metrics               Prometheus metrics
+//	offers                which tasks and queues lack a worker
+//	openapi               the OpenAPI document
+//	people                single sign-on for the dashboard
+//	plainjson             strict JSON for requests that are written by hand
+//	wal                   Raft's write-ahead log
+//	webhook               the former path of sdk/webhook (deprecated)
+//	zones                 the rules of time zones
+//
+//	internal/bulk         selection of the jobs of bulk operations
+//	internal/capacity     shares of file descriptors and memory
 //	internal/datadir      the files of the data directory
-//	internal/logstore     Raft's log and stable stores, with checksums
-//	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
-//	internal/transport    Raft connections, and TLS on both ports
-//	internal/diskguard    detection of stalled and full disks
 //	internal/delivery     outgoing webhooks
+//	internal/diskguard    detection of stalled and full disks
+//	internal/durable      file writes that survive a power failure
+//	internal/exit         a node's exit codes
+//	internal/history      30 days of throughput, failures and latency
+//	internal/httpapi      the plain HTTP API under /v1/
+//	internal/humanize     formatting of numbers, sizes and durations
+//	internal/jobindex     in-memory indexes for listing, counting and searching jobs
+//	internal/jobtrace     the additional reads of the dashboard's job page
+//	internal/logstore     Raft's log and stable stores, with checksums
+//	internal/operator     a test workload that acts as a cluster's operator
+//	internal/problems     what needs attention in a namespace
+//	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
+//	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot
+//	internal/reqlimit     limits on a request's cost before its handler runs
+//	internal/tokenprobe   asking another node whether its cluster has tokens
+//	internal/transport    Raft connections, and TLS on both ports
 //
 // Invariants:
 //

@@ -1,7 +1,7 @@
-// Package engine connects a leader's clients to the replicated log for one term. It turns requests
-// into commands, batches commands into entries, and turns results into answers, task assignments
-// and notifications. All decisions about tasks are made by the state machine. The package knows
-// neither HTTP nor Raft.
+// Package engine (server internals) connects a leader's clients to the replicated log for one term.
+// It turns requests into commands, batches commands into entries, and turns results into answers,
+// task assignments and notifications. All decisions about tasks are made by the state machine. The
+// package knows neither HTTP nor Raft.
 //
 // An Engine is created for one term and discarded with it, so nothing has to be reset when
 // leadership moves. The next leader creates a new Engine, which reads sessions, leases and due

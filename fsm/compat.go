@@ -21,11 +21,11 @@ import (
 // it again.
 
 type (
-	// Deprecated: Use [kernel.End].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	End = job.AttemptEnd
-	// Deprecated: Use [kernel.Doing].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Doing = txn.ApplyStatus
-	// Deprecated: Use [kernel.Work].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Work = meter.Work
 	// Deprecated: Use [batches.BatchJobView].
 	BatchJobView = batches.BatchJobView
@@ -59,7 +59,7 @@ type (
 	WhyNot = view.WhyNot
 	// Deprecated: Use [view.LimitFull].
 	LimitFull = view.LimitFull
-	// Deprecated: Use [kernel.Shown].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Shown = worker.PublishedView
 	// Deprecated: Use [view.InUse].
 	InUse = view.InUse
@@ -68,21 +68,21 @@ type (
 )
 
 const (
-	// Deprecated: Use [kernel.EndSuccess].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndSuccess = job.EndSuccess
-	// Deprecated: Use [kernel.EndError].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndError = job.EndError
-	// Deprecated: Use [kernel.EndTimeout].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndTimeout = job.EndTimeout
-	// Deprecated: Use [kernel.EndSilent].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndSilent = job.EndNoHeartbeat
-	// Deprecated: Use [kernel.EndWorkerLost].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndWorkerLost = job.EndWorkerLost
-	// Deprecated: Use [kernel.EndReleased].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndReleased = job.EndReleased
-	// Deprecated: Use [kernel.EndCanceled].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndCanceled = job.EndCanceled
-	// Deprecated: Use [kernel.EndDiscarded].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	EndDiscarded = job.EndDiscarded
 	// Deprecated: Use [kernel.ExitStateStore].
 	ExitStateStore = kernel.ExitStateStore
@@ -90,13 +90,13 @@ const (
 	ExitVersion = kernel.ExitVersion
 	// Deprecated: Use [kernel.ExitCorruption].
 	ExitCorruption = kernel.ExitCorruption
-	// Deprecated: Use [kernel.SavedMax].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	SavedMax = worker.MaxSavedBytes
-	// Deprecated: Use [kernel.SavedSlots].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	SavedSlots = worker.MaxSubSteps
-	// Deprecated: Use [kernel.InlineMax].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	InlineMax = job.MaxInline
-	// Deprecated: Use [kernel.BlobMax].
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	BlobMax = job.MaxBlob
 	// Deprecated: Use [dead.RedriveRunning].
 	RedriveRunning = dead.RedriveRunning

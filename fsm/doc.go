@@ -1,5 +1,5 @@
-// Package fsm is Fanfold's replicated state machine, which is also its scheduler. It belongs to the
-// server, and is not part of the supported Go API.
+// Package fsm (server internals) is Fanfold's replicated state machine, which is also its
+// scheduler. It is not part of the supported Go API.
 //
 // [Machine].Apply is the only way to change the state. Every replica applies the same entries in
 // the same order and reaches the same bytes, so the effect of an entry must not depend on a clock,

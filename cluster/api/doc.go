@@ -1,5 +1,5 @@
-// Package api serves a node's API: Connect, gRPC and JSON over HTTP, the streams of workers and
-// clients, incoming webhooks, and health probes.
+// Package api (server internals) serves a node's API: Connect, gRPC and JSON over HTTP, the streams
+// of workers and clients, incoming webhooks, and health probes.
 //
 // New returns the handler and lists its routes. Host is all that it needs from the node. An RPC
 // handler validates its request and then calls the engine for a change, a view of the state for a

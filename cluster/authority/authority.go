@@ -1,6 +1,6 @@
-// Package authority is a small certificate authority (CA) for a cluster's mutual TLS. It keeps the
-// CA in a directory, with a subdirectory for each node and client, which package certs reads.
-// Operators who already have a CA do not need it.
+// Package authority (server internals) is a small certificate authority (CA) for a cluster's mutual
+// TLS. It keeps the CA in a directory, with a subdirectory for each node and client, which package
+// certs reads. Operators who already have a CA do not need it.
 package authority
 
 import (

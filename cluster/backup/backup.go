@@ -1,7 +1,7 @@
-// Package backup defines the format of backup files: a header line, followed by a state snapshot
-// that is compressed and optionally encrypted. The snapshot has block checksums and an overall hash
-// (docs/formats.md), so any corruption or truncation is detected. The log entries of a continuous
-// backup, and the files that jobs refer to, use the same format.
+// Package backup (server internals) defines the format of backup files: a header line, followed by
+// a state snapshot that is compressed and optionally encrypted. The snapshot has block checksums
+// and an overall hash (docs/formats.md), so any corruption or truncation is detected. The log
+// entries of a continuous backup, and the files that jobs refer to, use the same format.
 package backup
 
 import (

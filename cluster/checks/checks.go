@@ -1,5 +1,6 @@
-// Package checks judges the health of a cluster from a node's status. `fanfold doctor` prints every
-// result, and the dashboard's overview and `fanfold top` show those that are not OK.
+// Package checks (server internals) judges the health of a cluster from a node's status. `fanfold
+// doctor` prints every result, and the dashboard's overview and `fanfold top` show those that are
+// not OK.
 package checks
 
 import (

@@ -1,4 +1,4 @@
-// Package dashboard serves the web UI for monitoring and managing a cluster.
+// Package dashboard (server internals) serves the web UI for monitoring and managing a cluster.
 //
 // Pages are rendered on the server from responses of the public API, and a small script swaps in
 // updates from a server-sent event stream. Pages link to each other with relative URLs and keep all

@@ -1,5 +1,6 @@
-// Package find implements the full-text (substring) search over jobs. It matches a job's ID, key,
-// headers, attributes, last error, workflow and task names, and the start of its input.
+// Package find (server internals) implements the full-text (substring) search over jobs. It matches
+// a job's ID, key, headers, attributes, last error, workflow and task names, and the start of its
+// input.
 //
 // The search uses an in-memory index that the queried node builds on demand, rebuilds while
 // searches continue, and drops when they stop.

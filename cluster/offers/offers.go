@@ -1,6 +1,7 @@
-// Package offers compares the capabilities that jobs need (task names and queues) with those of the
-// connected workers. A job that no worker can run waits. That is correct if its workers have yet to
-// start, but hard to diagnose if a name was misspelled, so this package explains what is missing.
+// Package offers (server internals) compares the capabilities that jobs need (task names and
+// queues) with those of the connected workers. A job that no worker can run waits. That is correct
+// if its workers have yet to start, but hard to diagnose if a name was misspelled, so this package
+// explains what is missing.
 package offers
 
 import (

@@ -1,7 +1,7 @@
-// Package openapi generates the OpenAPI document of the JSON-over-HTTP API, for client generators
-// and similar tools. It reads the protobuf descriptors, so it cannot get out of date. Streaming
-// calls are omitted, because OpenAPI cannot describe them. The plain HTTP API under /v1/
-// contributes its own description.
+// Package openapi (server internals) generates the OpenAPI document of the JSON-over-HTTP API, for
+// client generators and similar tools. It reads the protobuf descriptors, so it cannot get out of
+// date. Streaming calls are omitted, because OpenAPI cannot describe them. The plain HTTP API under
+// /v1/ contributes its own description.
 package openapi
 
 import (

@@ -1,6 +1,6 @@
-// Package people implements single sign-on (SSO) for the dashboard. Users are authenticated by a
-// trusted reverse proxy (Proxy) or by an OpenID Connect provider (Provider). Rules, configured on
-// each node, map their names and groups to roles.
+// Package people (server internals) implements single sign-on (SSO) for the dashboard. Users are
+// authenticated by a trusted reverse proxy (Proxy) or by an OpenID Connect provider (Provider).
+// Rules, configured on each node, map their names and groups to roles.
 package people
 
 import (

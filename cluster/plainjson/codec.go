@@ -1,6 +1,7 @@
-// Package plainjson is a strict JSON codec for API requests written by hand or by scripts. The
-// default codec is meant for generated clients and ignores unknown fields, so a misspelled filter
-// would silently match everything. This one rejects them and suggests the right name.
+// Package plainjson (server internals) is a strict JSON codec for API requests written by hand or
+// by scripts. The default codec is meant for generated clients and ignores unknown fields, so a
+// misspelled filter would silently match everything. This one rejects them and suggests the right
+// name.
 package plainjson
 
 import (

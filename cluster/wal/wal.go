@@ -1,4 +1,5 @@
-// Package wal is a write-ahead log for Raft in which an append is one write and one fdatasync.
+// Package wal (server internals) is a write-ahead log for Raft in which an append is one write and
+// one fdatasync.
 //
 // The alternative, bolt, needs two sequential fdatasyncs per append and rewrites pages of its tree,
 // on the leader and again on a follower, before anything is acknowledged. A log needs less than a

@@ -1,4 +1,5 @@
-// Package webhook forwards to package sdk/webhook, for programs that import its former path.
+// Package webhook (server internals) forwards to package sdk/webhook, for programs that import its
+// former path.
 //
 // Deprecated: import github.com/fanfold/fanfold/sdk/webhook.
 package webhook

@@ -1,5 +1,6 @@
-// Package zones provides the rules of all time zones. The leader's rules are written to the log, so
-// that all replicas compute the same scheduled runs regardless of their hosts' databases.
+// Package zones (server internals) provides the rules of all time zones. The leader's rules are
+// written to the log, so that all replicas compute the same scheduled runs regardless of their
+// hosts' databases.
 //
 // update.sh builds zoneinfo.zip from Debian's tzdata package of the IANA time zone database, which
 // is in the public domain, and records its release in release.txt. Package time/tzdata is no

@@ -1,6 +1,6 @@
-// Package fuzz makes fuzz targets try mutated inputs in a plain `go test`, where package testing
-// runs only the seeds. `go test -fuzz` finds more, but it recompiles everything, runs one target at
-// a time, and is not reproducible.
+// Package fuzz (test tooling) makes fuzz targets try mutated inputs in a plain `go test`, where
+// package testing runs only the seeds. `go test -fuzz` finds more, but it recompiles everything,
+// runs one target at a time, and is not reproducible.
 //
 // FANFOLD_FUZZ_TIMES multiplies the number of mutations, and FANFOLD_FUZZ_SEED selects different
 // ones.

@@ -1,5 +1,5 @@
-// Package inputkey derives a job's uniqueness key from its JSON input. Equal values have the same
-// key regardless of member order, white space, string escapes and number notation.
+// Package inputkey (SDK plumbing) derives a job's uniqueness key from its JSON input. Equal values
+// have the same key regardless of member order, white space, string escapes and number notation.
 package inputkey
 
 import (

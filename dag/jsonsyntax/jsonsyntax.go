@@ -1,6 +1,6 @@
-// Package jsonsyntax locates the first syntax error in a JSON document, for error messages. The
-// offsets and texts of encoding/json's errors are no basis for them: they differ between Go versions.
-// The texts here can reach the replicated state, and must not change.
+// Package jsonsyntax (SDK plumbing) locates the first syntax error in a JSON document, for error
+// messages. The offsets and texts of encoding/json's errors are no basis for them: they differ
+// between Go versions. The texts here can reach the replicated state, and must not change.
 package jsonsyntax
 
 import (

@@ -1,6 +1,6 @@
-// Package portable replaces those functions of the standard library whose results depend on the Go
-// release. Replicas must store the same bytes whichever release built them, so the functions here
-// give the results of Go 1.26 forever.
+// Package portable (server internals) replaces those functions of the standard library whose
+// results depend on the Go release. Replicas must store the same bytes whichever release built
+// them, so the functions here give the results of Go 1.26 forever.
 //
 // It is exported only because dag, fsm and sdk share it. Applications have no use for it.
 package portable

@@ -1,4 +1,4 @@
-// Package wording rewords the messages of dag and fsm for display.
+// Package wording (server internals) rewords the messages of dag and fsm for display.
 //
 // A message that can reach the replicated state must never change, or replicas of two releases
 // would store different bytes. So it is translated when it is read, which also covers jobs that

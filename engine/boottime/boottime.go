@@ -1,4 +1,5 @@
-// Package boottime provides a monotonic clock that keeps counting while the machine is suspended.
+// Package boottime (server internals) provides a monotonic clock that keeps counting while the
+// machine is suspended.
 //
 // Go's monotonic clock stops during a suspend. A node that slept for an hour would believe that
 // only a moment has passed, although the others have elected a new leader and workers have lost

@@ -1,5 +1,5 @@
-// Package fair detects noisy neighbors and paces their work, so that other namespaces hardly notice
-// it.
+// Package fair (server internals) detects noisy neighbors and paces their work, so that other
+// namespaces hardly notice it.
 //
 // Volumes decides which namespaces are noisy (Loud). Their work goes into the log in pieces: small
 // entries of their own between those of the quiet (Calm) namespaces. Turns decides the size and

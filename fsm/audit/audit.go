@@ -1,4 +1,4 @@
-// Package audit keeps the audit log: who changed what, when, and from where.
+// Package audit (server internals) keeps the audit log: who changed what, when, and from where.
 //
 // Tx.Note stores an event (Deed) in the same log entry as the change that it describes, so neither
 // exists without the other. View.Deeds lists the events. Each event has a timer that expires it

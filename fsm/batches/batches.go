@@ -1,5 +1,5 @@
-// Package batches groups jobs into batches, counts how they end, and submits a batch's callbacks as
-// jobs: on the first failure, on completion, and on success.
+// Package batches (server internals) groups jobs into batches, counts how they end, and submits a
+// batch's callbacks as jobs: on the first failure, on completion, and on success.
 //
 // Tx.CreateBatch creates a batch, and a job joins it through its submission options. member.go
 // counts the jobs as they start and end. View.Batch returns a BatchView.

@@ -1,6 +1,6 @@
-// Package children runs child jobs: jobs that are steps of a parent job. A step runs either one
-// child (child.go) or one child for each item of a list (items.go), in which case a Many record
-// tracks its progress.
+// Package children (server internals) runs child jobs: jobs that are steps of a parent job. A step
+// runs either one child (child.go) or one child for each item of a list (items.go), in which case a
+// Many record tracks its progress.
 //
 // Tx.StepWaits starts the children of a step, and Tx.JobEnded passes a child's outcome to its
 // parent. The parent stores a link to each child under record.KeyChild, so that a retry reuses the

@@ -1,6 +1,6 @@
-// Package cron computes the times at which a schedule fires, called ticks. Spec handles cron
-// expressions with five or six fields, and Every handles fixed intervals. The package is pure: it
-// reads no clock and no files. The time zone is the location of the time.Time argument.
+// Package cron (server internals) computes the times at which a schedule fires, called ticks. Spec
+// handles cron expressions with five or six fields, and Every handles fixed intervals. The package
+// is pure: it reads no clock and no files. The time zone is the location of the time.Time argument.
 //
 // Daylight saving and other offset changes follow two rules, which come from Vixie cron:
 //

@@ -1,5 +1,6 @@
-// Package dead implements the dead-letter queue: an index of the jobs in FAILURE, ordered by
-// namespace and end time. A job is in the index exactly while it is in that state.
+// Package dead (server internals) implements the dead-letter queue: an index of the jobs in
+// FAILURE, ordered by namespace and end time. A job is in the index exactly while it is in that
+// state.
 //
 // View.Dead lists the jobs, and View.DeadGroups groups them by error. Tx.DiscardJob deletes one
 // job. Tx.StartRedrive starts a redrive, which retries or discards all matching jobs at a limited

@@ -1,5 +1,6 @@
-// Package entry encodes and decodes the entries of the replicated log. An entry is a format byte
-// followed by a protobuf fsmpb.Entry, which holds the proposer's time and a list of commands.
+// Package entry (server internals) encodes and decodes the entries of the replicated log. An entry
+// is a format byte followed by a protobuf fsmpb.Entry, which holds the proposer's time and a list
+// of commands.
 //
 // EncodeEntry and DecodeEntry handle the plain format, and Packer compresses large entries.
 // WithoutCommands and WithoutTimer let an operator amend an entry that no replica can apply.

@@ -1,3 +1,3 @@
-// Package fsmpb holds the generated protobuf messages of the replicated log. They are documented in
-// command.proto and unique.proto.
+// Package fsmpb (server internals) holds the generated protobuf messages of the replicated log.
+// They are documented in command.proto and unique.proto.
 package fsmpb

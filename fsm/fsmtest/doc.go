@@ -1,4 +1,4 @@
-// Package fsmtest supports the tests of the state machine.
+// Package fsmtest (test tooling) supports the tests of the state machine.
 //
 //   - [Harness] drives an in-memory machine one log entry at a time. It checks the invariants after
 //     every entry, and keeps the log so that a replay can be compared with the original.

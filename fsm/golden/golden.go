@@ -1,6 +1,6 @@
-// Package golden tests that the encoding of stored records does not change. Each package of the
-// state machine pins its records in its own testdata/records.golden. Running clusters store these
-// bytes, so lines may be added to such a file but never changed.
+// Package golden (test tooling) tests that the encoding of stored records does not change. Each
+// package of the state machine pins its records in its own testdata/records.golden. Running
+// clusters store these bytes, so lines may be added to such a file but never changed.
 package golden
 
 import (

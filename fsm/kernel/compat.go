@@ -22,6 +22,7 @@ import (
 // This file forwards the names that releases up to 0.3 exported to the packages that now declare
 // and document them. Nothing in this module may use them, which `.ci/run forwarders` checks.
 
+// Deprecated: These are internal to the state machine. Package fsm has those that the server uses.
 type (
 	Code    = refusal.Code
 	Refusal = refusal.Refusal
@@ -41,34 +42,30 @@ type (
 	Limit     = dispatch.Limit
 	Limiter   = dispatch.Limiter
 	Began     = dispatch.WindowBucket
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	Expiry   = dispatch.Expiry
-	Session  = dispatch.Session
-	Throttle = dispatch.Throttle
-	Lease    = dispatch.Lease
-	Queue    = dispatch.Queue
-	Kind     = dispatch.Kind
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	Space = dispatch.NamespaceUsage
-	Tally = dispatch.Usage
+	Expiry    = dispatch.Expiry
+	Session   = dispatch.Session
+	Throttle  = dispatch.Throttle
+	Lease     = dispatch.Lease
+	Queue     = dispatch.Queue
+	Kind      = dispatch.Kind
+	Space     = dispatch.NamespaceUsage
+	Tally     = dispatch.Usage
 
-	Turn     = job.RunInfo
-	End      = job.AttemptEnd
-	Run      = job.Run
-	Decision = job.Decision
-	Group    = job.Group
-	Job      = job.Job
-	Step     = job.Step
-	// Deprecated: This is internal to the state machine, and has no replacement.
+	Turn      = job.RunInfo
+	End       = job.AttemptEnd
+	Run       = job.Run
+	Decision  = job.Decision
+	Group     = job.Group
+	Job       = job.Job
+	Step      = job.Step
 	Halt      = job.PauseState
 	Plan      = job.Plan
 	StepPlan  = job.StepPlan
 	Task      = job.Task
 	UndoState = job.CompensationState
 	Undoing   = job.Compensation
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	Undone = job.CompensationCount
-	Value  = job.Value
+	Undone    = job.CompensationCount
+	Value     = job.Value
 
 	Declarations = txn.Declarations
 	LogEntry     = txn.LogEntry
@@ -76,12 +73,10 @@ type (
 	Origin       = txn.Origin
 	Action       = txn.Action
 	Incident     = txn.Incident
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	Incidents = txn.Incidents
-	Reading   = txn.MeterReading
-	Arrival   = txn.VersionedWorker
-	Options   = txn.Options
-	// Deprecated: This is internal to the state machine, and has no replacement.
+	Incidents    = txn.Incidents
+	Reading      = txn.MeterReading
+	Arrival      = txn.VersionedWorker
+	Options      = txn.Options
 	ReleasedTask = txn.ReleasedTask
 	Result       = txn.Result
 	Answer       = txn.Answer
@@ -93,6 +88,7 @@ type (
 	Shown = worker.PublishedView
 )
 
+// Deprecated: These are internal to the state machine. Package fsm has those that the server uses.
 const (
 	CodeExists        = refusal.CodeExists
 	CodeNotFound      = refusal.CodeNotFound
@@ -109,17 +105,15 @@ const (
 	CodeQueueDraining = refusal.CodeQueueDraining
 	CodeOverBudget    = refusal.CodeOverBudget
 
-	GroupShard = meta.GroupShard
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	Version1         = meta.Version1
-	Version2         = meta.Version2
-	Version3         = meta.Version3
-	Version4         = meta.Version4
-	Version5         = meta.Version5
-	VersionByValue   = meta.VersionByValue
-	VersionConnected = meta.VersionConnected
-	VersionEntryCost = meta.VersionEntryCost
-	// Deprecated: This is internal to the state machine, and has no replacement.
+	GroupShard             = meta.GroupShard
+	Version1               = meta.Version1
+	Version2               = meta.Version2
+	Version3               = meta.Version3
+	Version4               = meta.Version4
+	Version5               = meta.Version5
+	VersionByValue         = meta.VersionByValue
+	VersionConnected       = meta.VersionConnected
+	VersionEntryCost       = meta.VersionEntryCost
 	VersionEvolvingTypes   = meta.VersionEvolvingTypes
 	VersionRetentionGrace  = meta.VersionRetentionGrace
 	VersionScheduleBlocker = meta.VersionScheduleBlocker
@@ -131,40 +125,34 @@ const (
 	VersionZones           = meta.VersionZones
 	VersionAudit           = meta.VersionAudit
 	VersionBounds          = meta.VersionBounds
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionExactCounts   = meta.VersionExactCounts
-	VersionNamespaces    = meta.VersionNamespaces
-	VersionSignals       = meta.VersionSignals
-	VersionSteer         = meta.VersionSteer
-	VersionTokenRenewal  = meta.VersionTokenRenewal
-	VersionItems         = meta.VersionItems
-	VersionAnnounce      = meta.VersionAnnounce
-	VersionEndOnce       = meta.VersionEndOnce
-	VersionEventPatterns = meta.VersionEventPatterns
-	VersionFamily        = meta.VersionFamily
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionGraphSize    = meta.VersionGraphSize
-	VersionNamespaceIDs = meta.VersionNamespaceIDs
-	VersionNestedSagas  = meta.VersionNestedSagas
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionPromptAgain  = meta.VersionPromptAgain
-	VersionQueueRules   = meta.VersionQueueRules
-	VersionRangeHash    = meta.VersionRangeHash
-	VersionRemovedNodes = meta.VersionRemovedNodes
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionRepeats       = meta.VersionRepeats
-	VersionRerun         = meta.VersionRerun
-	VersionRetryNow      = meta.VersionRetryNow
-	VersionReusedIDs     = meta.VersionReusedIDs
-	VersionSettled       = meta.VersionSettled
-	VersionSignalBuffers = meta.VersionSignalBuffers
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionWording = meta.VersionWording
-	Version        = meta.Version
+	VersionExactCounts     = meta.VersionExactCounts
+	VersionNamespaces      = meta.VersionNamespaces
+	VersionSignals         = meta.VersionSignals
+	VersionSteer           = meta.VersionSteer
+	VersionTokenRenewal    = meta.VersionTokenRenewal
+	VersionItems           = meta.VersionItems
+	VersionAnnounce        = meta.VersionAnnounce
+	VersionEndOnce         = meta.VersionEndOnce
+	VersionEventPatterns   = meta.VersionEventPatterns
+	VersionFamily          = meta.VersionFamily
+	VersionGraphSize       = meta.VersionGraphSize
+	VersionNamespaceIDs    = meta.VersionNamespaceIDs
+	VersionNestedSagas     = meta.VersionNestedSagas
+	VersionPromptAgain     = meta.VersionPromptAgain
+	VersionQueueRules      = meta.VersionQueueRules
+	VersionRangeHash       = meta.VersionRangeHash
+	VersionRemovedNodes    = meta.VersionRemovedNodes
+	VersionRepeats         = meta.VersionRepeats
+	VersionRerun           = meta.VersionRerun
+	VersionRetryNow        = meta.VersionRetryNow
+	VersionReusedIDs       = meta.VersionReusedIDs
+	VersionSettled         = meta.VersionSettled
+	VersionSignalBuffers   = meta.VersionSignalBuffers
+	VersionWording         = meta.VersionWording
+	Version                = meta.Version
 
 	SampleMS = meter.SampleMS
 
-	// Deprecated: This is internal to the state machine, and has no replacement.
 	BoundsMax       = dispatch.MaxPinnedVersions
 	GraceMS         = dispatch.GraceMS
 	DefaultAgeingMS = dispatch.DefaultAgeingMS
@@ -182,76 +170,61 @@ const (
 	EndDiscarded    = job.EndDiscarded
 	AttemptsKept    = job.AttemptsKept
 	StepErrorNumber = job.StepErrorNumber
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	CarryInputMax = job.MaxInlineInput
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	CarryResultMax = job.MaxInlineResult
-	CausePurged    = job.CausePurged
-	CauseTimeout   = job.CauseTimeout
-	UndoRuns       = job.CompensationRunning
-	UndoDone       = job.CompensationDone
-	UndoStuck      = job.CompensationStuck
-	UndoSuffix     = job.CompensationSuffix
-	InlineMax      = job.MaxInline
-	ChunkBytes     = job.ChunkBytes
-	BlobMax        = job.MaxBlob
+	CarryInputMax   = job.MaxInlineInput
+	CarryResultMax  = job.MaxInlineResult
+	CausePurged     = job.CausePurged
+	CauseTimeout    = job.CauseTimeout
+	UndoRuns        = job.CompensationRunning
+	UndoDone        = job.CompensationDone
+	UndoStuck       = job.CompensationStuck
+	UndoSuffix      = job.CompensationSuffix
+	InlineMax       = job.MaxInline
+	ChunkBytes      = job.ChunkBytes
+	BlobMax         = job.MaxBlob
 
-	KeyCost          = txn.KeyCost
-	ReadPerCost      = txn.ReadBytesPerCost
-	WritePerCost     = txn.WriteBytesPerCost
-	MemoryWebhooks   = txn.MemoryWebhooks
-	MemorySchedules  = txn.MemorySchedules
-	MemoryBatches    = txn.MemoryBatches
-	MemoryUnique     = txn.MemoryUnique
-	MemoryDead       = txn.MemoryDead
-	MemoryTokens     = txn.MemoryTokens
-	MemoryAudit      = txn.MemoryAudit
-	MemoryNamespaces = txn.MemoryNamespaces
-	MemorySignals    = txn.MemorySignals
-	OfCluster        = txn.FromCluster
-	OfCaller         = txn.FromCaller
-	OfMessage        = txn.FromWebhook
-	// Deprecated: This is internal to the state machine, and has no replacement.
+	KeyCost           = txn.KeyCost
+	ReadPerCost       = txn.ReadBytesPerCost
+	WritePerCost      = txn.WriteBytesPerCost
+	MemoryWebhooks    = txn.MemoryWebhooks
+	MemorySchedules   = txn.MemorySchedules
+	MemoryBatches     = txn.MemoryBatches
+	MemoryUnique      = txn.MemoryUnique
+	MemoryDead        = txn.MemoryDead
+	MemoryTokens      = txn.MemoryTokens
+	MemoryAudit       = txn.MemoryAudit
+	MemoryNamespaces  = txn.MemoryNamespaces
+	MemorySignals     = txn.MemorySignals
+	OfCluster         = txn.FromCluster
+	OfCaller          = txn.FromCaller
+	OfMessage         = txn.FromWebhook
 	ActionQuarantined = txn.ActionQuarantined
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRejected = txn.ActionRejected
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionDropped = txn.ActionDropped
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionDisabled = txn.ActionDisabled
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionPaused = txn.ActionPaused
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRecounted = txn.ActionRecounted
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRetried = txn.ActionRetried
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	RepeatedReleases = txn.RepeatedReleases
-	FireMax          = txn.MaxTimersPerEntry
+	ActionRejected    = txn.ActionRejected
+	ActionDropped     = txn.ActionDropped
+	ActionDisabled    = txn.ActionDisabled
+	ActionPaused      = txn.ActionPaused
+	ActionRecounted   = txn.ActionRecounted
+	ActionRetried     = txn.ActionRetried
+	RepeatedReleases  = txn.RepeatedReleases
+	FireMax           = txn.MaxTimersPerEntry
 
-	// Deprecated: This is internal to the state machine, and has no replacement.
 	DeadPerCost = lease.DeadTasksPerCost
 
-	SaveMax    = worker.MaxCheckpointBytes
-	SavedMax   = worker.MaxSavedBytes
-	SavedSlots = worker.MaxSubSteps
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	AttributesMax = worker.MaxAttributes
-	// Deprecated: This is internal to the state machine, and has no replacement.
+	SaveMax         = worker.MaxCheckpointBytes
+	SavedMax        = worker.MaxSavedBytes
+	SavedSlots      = worker.MaxSubSteps
+	AttributesMax   = worker.MaxAttributes
 	AttributesBytes = worker.MaxAttributeBytes
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ShownMax = worker.MaxViewBytes
-	// Deprecated: This is internal to the state machine, and has no replacement.
-	ShownNames = worker.MaxViews
+	ShownMax        = worker.MaxViewBytes
+	ShownNames      = worker.MaxViews
 
 	UserKeyMS = submit.KeyTTLMS
 
 	ForkMax = manage.MaxForkBytes
 
-	// Deprecated: This is internal to the state machine, and has no replacement.
 	ErrorInternal = quarantine.ErrorInternal
 )
 
+// Deprecated: These are internal to the state machine. Package fsm has those that the server uses.
 var (
 	EndedStates = dispatch.EndedStates
 
@@ -262,20 +235,26 @@ var (
 
 // Forwarders to package refusal.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Refuse(code Code, format string, args ...any) *Refusal {
 	return refusal.New(code, format, args...)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Truncate(s string, n int) string { return refusal.Truncate(s, n) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Because(reason string) string { return refusal.ReasonSuffix(reason) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ValidName(s string) bool { return refusal.ValidName(s) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ValidPartition(s string) bool { return refusal.ValidPartition(s) }
 
 // Forwarders to package meta.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
 
 // Forwarders to package dispatch.
@@ -283,85 +262,122 @@ func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodePinnedVersion(id, v) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeControl(b []byte) *Control { return dispatch.DecodeQueueSettings(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodePartition(id uint64, b []byte) *dispatch.Partition { return dispatch.DecodePartition(id, b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeLimit(id uint32, b []byte) *Limit { return dispatch.DecodeLimit(id, b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeRate(b []byte) (uint64, uint64) { return dispatch.DecodeRate(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeBegan(b []byte) uint64 { return dispatch.DecodeWindowCount(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodePause(b []byte) int64 { return dispatch.DecodePause(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeSession(id uint64, b []byte) *Session { return dispatch.DecodeSession(id, b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeLease(b []byte) *Lease { return dispatch.DecodeLease(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeQueue(id uint32, b []byte) *Queue { return dispatch.DecodeQueue(id, b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeKind(id uint32, b []byte) *Kind { return dispatch.DecodeKind(id, b) }
 
 // Forwarders to package job.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func TurnOf(r job.Reader, id record.JobID) Turn { return job.ReadRunInfo(r, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeAttempt(b []byte) *job.Attempt { return job.DecodeAttempt(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func MayRunAgain(r job.Reader, j *Job) bool { return job.MayRunAgain(r, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecisionKey(c *dag.Condition) record.KeyHash { return job.DecisionKey(c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DerivedID(wallMS int64, cause ...string) record.JobID { return job.DerivedID(wallMS, cause...) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Fingerprint(e *fsmpb.Error) uint64 { return job.Fingerprint(e) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeGroup(b []byte) *Group { return job.DecodeGroup(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeJob(id record.JobID, b []byte) *Job { return job.DecodeJob(id, b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) { return job.ParseOptions(raw) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func GraphOf(b []byte) record.GraphHash { return job.GraphOf(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ReadJob(r job.Reader, id record.JobID) *Job { return job.ReadJob(r, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func QueuesOf(g *dag.Graph) []string { return job.QueuesOf(g) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func KindsOf(g *dag.Graph) []string { return job.KindsOf(g) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func RefuseDamaged(j *Job) *Refusal { return job.RefuseDamaged(j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeCheckpoint(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Done(s record.TaskState) bool { return job.IsDone(s) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func GraphHashOf(graph []byte) record.GraphHash { return job.GraphHashOf(graph) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeTask(b []byte) *Task { return job.DecodeTask(b) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeUndoing(b []byte) *Undoing { return job.DecodeCompensation(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.ReadCompensation(r, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Unsettled(r job.Reader, id record.JobID) bool { return job.Unsettled(r, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeResult(b []byte) job.TaskResult { return job.DecodeResult(b) }
 
 // Forwarders to package txn.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func No(code Code, format string, args ...any) Answer { return txn.Reject(code, format, args...) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func UnknownJob(id []byte) Answer { return txn.UnknownJob(id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ResumeLater(j *Job) { t.DeferToNextEntry(j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropPauses(namespace string) { t.M.DropPauses(namespace) }
 
+// Deprecated: Use fsm.EachGrant.
 func EachGrant(grants []Grant) []Grant { return txn.EachGrant(grants) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
 
 // Forwarders to package payload.
@@ -372,51 +388,65 @@ func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropInput(j *Job) { payload.DropInput(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
 	payload.StoreError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) InputDoc(j *Job, step uint32, max int) ([]byte, error) {
 	return payload.InputDoc(&t.Tx, j, step, max)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) OutputDoc(j *Job) ([]byte, error) { return payload.OutputDoc(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ResultDoc(j *Job, ref record.TaskRef) ([]byte, error) {
 	return payload.ResultDoc(&t.Tx, j, ref)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ScalarOfInput(j *Job, i uint32, pointer string) string {
 	return payload.ScalarOfInput(&t.Tx, j, i, pointer)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CountItems(j *Job, i uint32) (uint64, error) { return payload.CountItems(&t.Tx, j, i) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ItemAt(j *Job, i uint32, at dag.Cursor) ([]byte, dag.Cursor, bool, error) {
 	return payload.ItemAt(&t.Tx, j, i, at)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) HasItem(ref record.TaskRef) bool { return payload.HasItem(&t.Tx, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) KeepItem(j *Job, ref record.TaskRef, doc []byte) *Refusal {
 	return payload.StoreItem(&t.Tx, j, ref, doc)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
 	return payload.TakeItems(&t.Tx, j, i, total)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropItem(j *Job, ref record.TaskRef) { payload.DropItem(&t.Tx, j, ref) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func PutChunk(t *Tx, c *fsmpb.PutChunk) Answer { return payload.PutChunk(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) SubmittedInput(c *fsmpb.SubmitJob) ([]byte, bool) {
 	return payload.SubmittedInput(&t.Tx, c)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CheckValue(p *fsmpb.Value, claim record.JobID) (Value, *Refusal) {
 	return payload.CheckValue(&t.Tx, p, claim)
 }
@@ -429,6 +459,7 @@ func (t *Tx) DropBlob(id record.BlobID) { payload.DropBlob(&t.Tx, id) }
 
 // Forwarders to package lease.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -436,55 +467,75 @@ func (t *Tx) FireTask(ref record.TaskRef) { lease.FireRetry(&t.Tx, ref) }
 
 // Forwarders to package workflow.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) { workflow.FailWait(&t.Tx, j, i, e) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Arrived(j *Job, i uint32, doc []byte) { workflow.CompleteWait(&t.Tx, j, i, doc) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) LateFired(j *Job, i uint32) { workflow.WaitTimedOut(&t.Tx, j, i) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.CompleteWaitWithError(&t.Tx, j, i, e) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireDelay(&t.Tx, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Child(at record.TaskRef) *Job { return workflow.Child(&t.Tx, at) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Parent(c *Job) (*Job, record.TaskRef) { return workflow.Parent(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) EachChild(from record.TaskRef, f func(at record.TaskRef) bool) {
 	workflow.EachChild(&t.Tx, from, f)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) AdvanceChildren(step record.TaskRef) { workflow.AdvanceChildren(&t.Tx, step) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Reached(j *Job) bool { return workflow.HasBegunOrFailed(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) LateLater(j *Job, i uint32) bool { return workflow.DeferWaitTimeout(&t.Tx, j, i) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Start(j *Job) { workflow.Start(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) End(j *Job, s record.JobState) { workflow.End(&t.Tx, j, s) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelUnfinished(&t.Tx, j, cause) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ParentOf(child *Job) *Job { return workflow.ParentOf(&t.Tx, child) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Postpone(j *Job, due int64) { workflow.SetStartTime(&t.Tx, j, due) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) MayStart(j *Job) bool { return workflow.MayStart(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireStart(id record.JobID) { workflow.FireStart(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) WatchTime(j *Job) { workflow.SetJobTimeouts(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) LimitTime(j *Job) { workflow.SetRunTimeout(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) UnwatchTime(j *Job) { workflow.ClearJobTimeouts(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -493,27 +544,36 @@ func (t *Tx) FireStartBy(id record.JobID) { workflow.FireStartBy(&t.Tx, id) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobTimeout(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Undid(j *Job, u *Undoing, step uint32) { workflow.MarkCompensated(&t.Tx, j, u, step) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Compensating(j *Job) bool { return workflow.Compensating(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Compensated(j *Job) bool { return workflow.Compensated(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Settle(j *Job) { workflow.NotifySettled(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) TakeLosers(j *Job) []bool { return workflow.TakeLosers(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Draining(id record.JobID) bool { return workflow.HasRevokedAttempts(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DrainingJobs(id record.JobID) []record.JobID {
 	return workflow.JobsWithRevokedAttempts(&t.Tx, id)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Loose(id record.JobID) bool { return workflow.HasLeases(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Took(j *Job, ref record.TaskRef) (bool, bool) { return workflow.HadEffect(&t.Tx, j, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
 	return workflow.EachStartedItem(&t.Tx, j, step, f)
 }
@@ -523,6 +583,7 @@ func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []by
 // Deprecated: This is internal to the state machine, and has no replacement.
 func Announce(t *Tx, c *fsmpb.Announce) Answer { return worker.Announce(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) ForgetDefaults(namespace string) { worker.ForgetDefaults(&t.Tx, namespace) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -534,11 +595,13 @@ func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSess
 // Deprecated: This is internal to the state machine, and has no replacement.
 func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
 
+// Deprecated: Use fsm.EachReport.
 func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.ExpandReports(cmds) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
 	return worker.FindReported(&t.Tx, id, f, task)
 }
@@ -567,6 +630,7 @@ func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch
 // Deprecated: This is internal to the state machine, and has no replacement.
 func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
 
+// Deprecated: Use fsm.CheckAttributes.
 func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -580,34 +644,43 @@ func (t *Tx) FireQueueWait(ref record.TaskRef) { worker.FireQueueWait(&t.Tx, ref
 
 // Forwarders to package submit.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Derive(of *Job, id record.JobID, graph []byte, input []byte, o *fsmpb.JobOptions) error {
 	return submit.SubmitDerived(&t.Tx, of, id, graph, input, o)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	return submit.AdmitPartition(&t.Tx, c, o)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.SubmitFromCluster(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	return submit.SubmitJob(&t.Tx, c, from)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CheckKinds(g *dag.Graph, namespace string) *Refusal {
 	return submit.CheckTaskTypes(&t.Tx, g, namespace)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	return submit.CheckTimes(&t.Tx, c, o)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Existing(id record.JobID) Answer { return submit.AnswerExisting(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) RememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
 	submit.RememberKey(&t.Tx, c, graph, id)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) JobOfKey(namespace string, key string) (record.JobID, bool) {
 	return submit.JobOfKey(&t.Tx, namespace, key)
 }
@@ -615,16 +688,21 @@ func (t *Tx) JobOfKey(namespace string, key string) (record.JobID, bool) {
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireUserKey(h record.KeyHash) { submit.FireKeyExpiry(&t.Tx, h) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) UserKeyEnded(j *Job) { submit.FreeExpiredKey(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) KeepEndInKey(j *Job) { submit.StoreOutcomeInKey(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) EndOfKey(namespace string, key string) record.JobState {
 	return submit.OutcomeOfKey(&t.Tx, namespace, key)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropUserKeyOf(j *Job) { submit.DropKeyOf(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropUserKeyIn(namespace string, h record.KeyHash, stored []byte) {
 	submit.DropKeyIn(&t.Tx, namespace, h, stored)
 }
@@ -637,10 +715,13 @@ func (t *Tx) FireBind(from record.TaskRef) { manage.FirePin(&t.Tx, from) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func CancelJob(t *Tx, c *fsmpb.CancelJob) Answer { return manage.CancelJob(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -652,8 +733,10 @@ func InitCluster(t *Tx, c *fsmpb.InitCluster) Answer { return manage.InitCluster
 // Deprecated: This is internal to the state machine, and has no replacement.
 func HashState(t *Tx, c *fsmpb.HashState) Answer { return manage.HashState(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Needed(j *Job) bool { return manage.StillNeeded(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
@@ -665,14 +748,19 @@ func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer { return manage.PauseJob(&t.Tx, c
 // Deprecated: This is internal to the state machine, and has no replacement.
 func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer { return manage.PurgeJob(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Purge(j *Job) { manage.Purge(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Repair() { manage.Repair(&t.Tx) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) CountersWrapped() bool { return manage.CountersWrapped(&t.Tx) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.

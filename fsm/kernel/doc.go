@@ -1,6 +1,6 @@
-// Package kernel is the core of the replicated state machine: it applies the log, runs jobs and
-// gives their tasks to workers. Features such as schedules and signals are built on it, and package
-// fsm connects them through hooks (hooks.go). Start reading at Machine.Apply.
+// Package kernel (server internals) is the core of the replicated state machine: it applies the
+// log, runs jobs and gives their tasks to workers. Features such as schedules and signals are built
+// on it, and package fsm connects them through hooks (hooks.go). Start reading at Machine.Apply.
 //
 // # Packages
 //

@@ -1,4 +1,4 @@
-// Package namespaces enforces per-namespace quotas and deletes namespaces.
+// Package namespaces (server internals) enforces per-namespace quotas and deletes namespaces.
 //
 // A namespace exists as soon as anything is in it. It has a record only while it has a Quota or is
 // being deleted, and all such records are also kept in memory. Tx.SetNamespace sets the quotas, and

@@ -1,7 +1,7 @@
-// Package queues implements the operator's controls over queues: settings, pausing and draining
-// (settings.go), purging (purge_queue.go), deletion (delete_queue.go), rate and concurrency limits
-// (limits.go), pauses of tasks (pause_task.go), quotas (admission.go), and the retention of ended
-// jobs by count and size (retention.go).
+// Package queues (server internals) implements the operator's controls over queues: settings,
+// pausing and draining (settings.go), purging (purge_queue.go), deletion (delete_queue.go), rate
+// and concurrency limits (limits.go), pauses of tasks (pause_task.go), quotas (admission.go), and
+// the retention of ended jobs by count and size (retention.go).
 //
 // The records, dispatch.Queue and dispatch.Limit, belong to the kernel, which dispatches by them.
 // This package validates and applies the commands that change them. A job counts toward the queue

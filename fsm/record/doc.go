@@ -1,7 +1,7 @@
-// Package record defines the building blocks of the stored state: identifiers (JobID, TaskRef,
-// Fence), the states of jobs, tasks and batches, the kinds of timers (Duty), the keyspace
-// (keys.go), and the encoding of records (Encoder, Decoder). Each record type lives in the package
-// that owns it.
+// Package record (server internals) defines the building blocks of the stored state: identifiers
+// (JobID, TaskRef, Fence), the states of jobs, tasks and batches, the kinds of timers (Duty), the
+// keyspace (keys.go), and the encoding of records (Encoder, Decoder). Each record type lives in the
+// package that owns it.
 //
 // Every key tag, state number and timer kind in this package is stored on disk, so none may be
 // changed or reused. A disk error or a corrupt record is raised as a Fault, which stops the node.

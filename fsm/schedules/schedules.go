@@ -1,5 +1,5 @@
-// Package schedules creates jobs on a cron schedule or at a fixed interval. Identifiers call a
-// scheduled run a tick, and a run is identified by its scheduled time.
+// Package schedules (server internals) creates jobs on a cron schedule or at a fixed interval.
+// Identifiers call a scheduled run a tick, and a run is identified by its scheduled time.
 //
 // A schedule has two records. The definition (schedule) is written by Tx.SetSchedule and only read
 // by runs. The progress (progress) is updated by every run. Tx.FireTick handles each run once: it

@@ -1,4 +1,5 @@
-// Package signals delivers messages from outside the cluster to the steps that wait for them.
+// Package signals (server internals) delivers messages from outside the cluster to the steps that
+// wait for them.
 //
 // Tx.SendSignal addresses a signal in one of three ways:
 //

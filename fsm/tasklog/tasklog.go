@@ -1,4 +1,4 @@
-// Package tasklog stores the lines that running tasks write to sdk.Log.
+// Package tasklog (server internals) stores the lines that running tasks write to sdk.Log.
 //
 // Tx.LogTask stores the lines of one task in one command as a chunk. Chunks are numbered
 // consecutively within a job, so View.Logs follows all of a job's tasks with one cursor. The job

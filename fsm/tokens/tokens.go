@@ -1,5 +1,5 @@
-// Package tokens stores the cluster's access tokens, and the list of nodes that were removed from
-// it.
+// Package tokens (server internals) stores the cluster's access tokens, and the list of nodes that
+// were removed from it.
 //
 // A Token has a Role and a scope (Bound). Only the hash of its secret is stored. Tx.SetToken and
 // Tx.DeleteToken change the tokens, and Of returns an immutable Set with which any goroutine can

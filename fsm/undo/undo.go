@@ -1,6 +1,7 @@
-// Package undo implements compensation (sagas). When a job fails or is canceled, a separate
-// compensation job runs the compensating task of each step that had an effect, in reverse order.
-// The losing branches of a race are compensated in the same way while the job continues.
+// Package undo (server internals) implements compensation (sagas). When a job fails or is canceled,
+// a separate compensation job runs the compensating task of each step that had an effect, in
+// reverse order. The losing branches of a race are compensated in the same way while the job
+// continues.
 //
 // Tx.JobEnded is the usual entry point. plan.go builds the compensation job, and children.go
 // extends it to child jobs. A job.Compensation tracks the state of each compensated job.

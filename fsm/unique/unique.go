@@ -1,5 +1,5 @@
-// Package unique deduplicates submissions that share a unique key. It implements the four modes of
-// fsmpb.Unique: unique, throttle, debounce and keep-latest.
+// Package unique (server internals) deduplicates submissions that share a unique key. It implements
+// the four modes of fsmpb.Unique: unique, throttle, debounce and keep-latest.
 //
 // Each key in use has one record (uniqueKey), which names the job that holds it and at most one job
 // that is to replace it. Any number of jobs may queue behind those (queue.go). Tx.Admit decides what

@@ -1,4 +1,5 @@
-// Package view answers read-only queries about jobs, tasks, attempts, workers, queues and limits.
+// Package view (server internals) answers read-only queries about jobs, tasks, attempts, workers,
+// queues and limits.
 //
 // All queries are methods of View, which wraps a snapshot of the store. View.Job and View.Jobs
 // return a JobView, View.Explain says why a task is not done, View.Chain follows that to its cause,

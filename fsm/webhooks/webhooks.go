@@ -1,4 +1,4 @@
-// Package webhooks implements inbound and outbound webhooks.
+// Package webhooks (server internals) implements inbound and outbound webhooks.
 //
 // A source turns inbound messages into jobs or signals (Tx.ReceiveWebhook). It remembers each
 // message's ID for a week, so a repeated message has no effect.

@@ -1,5 +1,5 @@
-// Package archive saves the Raft entries that nodes remove by log compaction. The checkers need the
-// whole committed log, but a node that compacts often keeps only its tail.
+// Package archive (test tooling) saves the Raft entries that nodes remove by log compaction. The
+// checkers need the whole committed log, but a node that compacts often keeps only its tail.
 //
 // Entries removed from the front of a log are covered by the node's flushed state, so they are
 // committed. Entries removed from the back are not saved: they were never committed, or are covered

@@ -1,6 +1,6 @@
-// Package bank is the bug bank: mutation testing for the checkers. It plants one known bug at a
-// time in Fanfold, runs the workload and nemeses that should expose it, and requires a checker to
-// report the violation. It is unrelated to Jepsen's bank workload.
+// Package bank (test tooling) is the bug bank: mutation testing for the checkers. It plants one
+// known bug at a time in Fanfold, runs the workload and nemeses that should expose it, and requires
+// a checker to report the violation. It is unrelated to Jepsen's bank workload.
 //
 // As in package matrix, a workload with its nemeses is called a cell. The cell of a simulated bug
 // is a series of simulations.

@@ -1,5 +1,6 @@
-// Package buildflags reports how the running binary was built. A go command that gets the same
-// flags finds the binary's dependencies in the build cache, instead of compiling them again.
+// Package buildflags (test tooling) reports how the running binary was built. A go command that
+// gets the same flags finds the binary's dependencies in the build cache, instead of compiling them
+// again.
 package buildflags
 
 import (

@@ -1,5 +1,6 @@
-// Package checker verifies the invariants that must hold for every workload. It scans the committed
-// log, compares the replicas with each other, and compares the clients' history with the log.
+// Package checker (test tooling) verifies the invariants that must hold for every workload. It
+// scans the committed log, compares the replicas with each other, and compares the clients' history
+// with the log.
 //
 // The letter of an invariant's ID names its group: S (submissions and outcomes), A (attempts and
 // leases), D (task order), T (time), X (replicas), L (liveness and resource leaks), W (workers).

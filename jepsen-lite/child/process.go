@@ -1,5 +1,5 @@
-// Package child is the process launcher for local clusters. A [Process] is a node or worker with
-// its own log file, and a [Cluster] builds the command lines of nodes.
+// Package child (test tooling) is the process launcher for local clusters. A [Process] is a node or
+// worker with its own log file, and a [Cluster] builds the command lines of nodes.
 //
 // A child's standard input is a pipe from its parent, and the child stops when the pipe closes (see
 // [WithParent]). So children never outlive their parent, and can be stopped gracefully on every

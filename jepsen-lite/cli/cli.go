@@ -1,4 +1,4 @@
-// Package cli implements the commands of `go run ./jepsen-lite` and `fanfold chaos`.
+// Package cli (test tooling) implements the commands of `go run ./jepsen-lite` and `fanfold chaos`.
 package cli
 
 import (

@@ -1,5 +1,5 @@
-// Package evidence defines the input and output of the checkers: the [Evidence] that a run
-// collects, and the [Verdict] on each invariant.
+// Package evidence (test tooling) defines the input and output of the checkers: the [Evidence] that
+// a run collects, and the [Verdict] on each invariant.
 package evidence
 
 import (

@@ -1,5 +1,5 @@
-// Package history records the client history: the start, end and outcome of every call. The
-// checkers compare it with the committed log (package ledger).
+// Package history (test tooling) records the client history: the start, end and outcome of every
+// call. The checkers compare it with the committed log (package ledger).
 package history
 
 import (

@@ -1,6 +1,6 @@
-// Package inside is the fault injection client: the runner uses it to control disk, clock and reply
-// faults inside a node's process. An [Order] describes the faults, and [Give] sends it. The package
-// also builds the node binaries that a run needs.
+// Package inside (test tooling) is the fault injection client: the runner uses it to control disk,
+// clock and reply faults inside a node's process. An [Order] describes the faults, and [Give] sends
+// it. The package also builds the node binaries that a run needs.
 //
 // The server side is package inject, which exists only with the chaos build tag.
 package inside

@@ -1,6 +1,6 @@
-// Package ledger reads and replays the committed Raft log of a stopped cluster. It merges the logs
-// of all nodes, applies them to an empty state machine, and records each entry's result. Most
-// checkers are a single pass over these entries.
+// Package ledger (test tooling) reads and replays the committed Raft log of a stopped cluster. It
+// merges the logs of all nodes, applies them to an empty state machine, and records each entry's
+// result. Most checkers are a single pass over these entries.
 package ledger
 
 import (

@@ -1,5 +1,5 @@
-// Package matrix runs the test matrix: many combinations of a workload and nemeses, each as one
-// trial.
+// Package matrix (test tooling) runs the test matrix: many combinations of a workload and nemeses,
+// each as one trial.
 package matrix
 
 import (

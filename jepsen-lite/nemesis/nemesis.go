@@ -1,5 +1,5 @@
-// Package nemesis injects faults into a running cluster: crashes, pauses, network partitions, and
-// disk and clock failures. Each kind of fault is a [Nemesis], registered by name.
+// Package nemesis (test tooling) injects faults into a running cluster: crashes, pauses, network
+// partitions, and disk and clock failures. Each kind of fault is a [Nemesis], registered by name.
 package nemesis
 
 import (

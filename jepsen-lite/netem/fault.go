@@ -1,5 +1,5 @@
-// Package netem emulates a faulty network between local processes. It runs a TCP proxy, called a
-// door, for each host and destination address. Faults can be changed at any time.
+// Package netem (test tooling) emulates a faulty network between local processes. It runs a TCP
+// proxy, called a door, for each host and destination address. Faults can be changed at any time.
 //
 // It works on byte streams, so it neither loses nor reorders packets. A cut holds bytes back, like
 // a network that drops packets until TCP retransmits them. They arrive when the cut heals, if the

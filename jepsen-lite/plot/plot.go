@@ -1,5 +1,5 @@
-// Package plot draws SVG charts. It provides scales, lines and legends for reports, and the
-// standalone [Figure]. All caller-supplied text is escaped with [Text].
+// Package plot (test tooling) draws SVG charts. It provides scales, lines and legends for reports,
+// and the standalone [Figure]. All caller-supplied text is escaped with [Text].
 package plot
 
 import (

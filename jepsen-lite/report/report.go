@@ -1,5 +1,5 @@
-// Package report writes the result of a run as one self-contained HTML page, with inline SVG charts
-// and no scripts or external resources.
+// Package report (test tooling) writes the result of a run as one self-contained HTML page, with
+// inline SVG charts and no scripts or external resources.
 package report
 
 import (

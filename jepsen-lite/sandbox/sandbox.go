@@ -1,5 +1,6 @@
-// Package sandbox runs a cluster under faults for the user's own workers and clients, which connect
-// to the nodes directly. It implements `fanfold dev --chaos` and `fanfold chaos app`.
+// Package sandbox (test tooling) runs a cluster under faults for the user's own workers and
+// clients, which connect to the nodes directly. It implements `fanfold dev --chaos` and `fanfold
+// chaos app`.
 package sandbox
 
 import (

@@ -1,6 +1,6 @@
-// Package sim runs simulation tests: whole clusters in one process, under virtual time, with faults
-// derived from a seed. It checks thousands of short histories, where runs with real processes check
-// a few long ones.
+// Package sim (test tooling) runs simulation tests: whole clusters in one process, under virtual
+// time, with faults derived from a seed. It checks thousands of short histories, where runs with
+// real processes check a few long ones.
 //
 // Nodes, engines, state machines, and the SDK's clients and workers are the real code. Only their
 // I/O is simulated. The Raft network (transport.go) delays, drops, duplicates and reorders

@@ -1,5 +1,5 @@
-// Package site is the test cluster of a run: its node and worker processes, and the fault-injecting
-// network between them and the clients.
+// Package site (test tooling) is the test cluster of a run: its node and worker processes, and the
+// fault-injecting network between them and the clients.
 package site
 
 import (

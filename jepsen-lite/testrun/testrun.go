@@ -1,5 +1,5 @@
-// Package testrun decides the size and the seeds of a test run. The default run uses fixed seeds,
-// so that it never fails by chance. Only tests use this package.
+// Package testrun (test tooling) decides the size and the seeds of a test run. The default run uses
+// fixed seeds, so that it never fails by chance. Only tests use this package.
 package testrun
 
 import (

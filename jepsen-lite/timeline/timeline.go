@@ -1,5 +1,5 @@
-// Package timeline derives time series from a run: availability gaps, recovery times, leader
-// changes, throughput and latency.
+// Package timeline (test tooling) derives time series from a run: availability gaps, recovery
+// times, leader changes, throughput and latency.
 package timeline
 
 import (

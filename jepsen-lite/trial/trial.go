@@ -1,5 +1,6 @@
-// Package trial is the test runner. [Run] starts a cluster, runs one workload while nemeses inject
-// faults, heals the cluster, and checks the evidence. One such run is called a trial.
+// Package trial (test tooling) is the test runner. [Run] starts a cluster, runs one workload while
+// nemeses inject faults, heals the cluster, and checks the evidence. One such run is called a
+// trial.
 package trial
 
 import (

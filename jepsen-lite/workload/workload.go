@@ -1,6 +1,6 @@
-// Package workload defines the workloads of jepsen-lite. A [Workload] supplies the tasks that
-// workers run, the clients that generate load and record a history, and the checks that are
-// specific to it.
+// Package workload (test tooling) defines the workloads of jepsen-lite. A [Workload] supplies the
+// tasks that workers run, the clients that generate load and record a history, and the checks that
+// are specific to it.
 package workload
 
 import (

@@ -1,5 +1,5 @@
-// Package items summarizes a map step of up to millions of items for the dashboard: the state of
-// each item, a histogram of run times, and the errors.
+// Package items (server internals) summarizes a map step of up to millions of items for the
+// dashboard: the state of each item, a histogram of run times, and the errors.
 //
 // It reads records only for the items that are running, waiting for a retry, or dead, and derives
 // the rest from the step's counts. A map creates its items in order, so those without a record are

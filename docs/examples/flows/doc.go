@@ -1,3 +1,3 @@
-// Package flows holds the examples of the workflow guides: branching, races, sagas, child
+// Package flows (example) holds the examples of the workflow guides: branching, races, sagas, child
 // workflows, signals and versioning.
 package flows

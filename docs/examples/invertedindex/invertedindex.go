@@ -1,6 +1,6 @@
-// Package invertedindex is a map-reduce job that finds, for every word, the text files under a
-// directory that contain it. It builds the file list and the index in parallel, and combines them
-// with a Join. Package textfiles defines text files and words.
+// Package invertedindex (example) is a map-reduce job that finds, for every word, the text files
+// under a directory that contain it. It builds the file list and the index in parallel, and
+// combines them with a Join. Package textfiles defines text files and words.
 package invertedindex
 
 import (

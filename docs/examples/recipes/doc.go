@@ -1,2 +1,3 @@
-// Package recipes holds the examples of the guides on recipes, requests and order per key.
+// Package recipes (example) holds the examples of the guides on recipes, requests and order per
+// key.
 package recipes

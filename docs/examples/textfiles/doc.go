@@ -1,6 +1,6 @@
-// Package textfiles finds the text files under a directory, cuts them into splits of about equal
-// size, and yields their words. The word count and the inverted index share it. It does not depend
-// on Fanfold.
+// Package textfiles (example) finds the text files under a directory, cuts them into splits of
+// about equal size, and yields their words. The word count and the inverted index share it. It does
+// not depend on Fanfold.
 //
 // A word is a maximal run of the ASCII letters A-Z and a-z, with its case preserved. Words are
 // exactly the non-empty tokens of

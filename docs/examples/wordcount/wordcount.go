@@ -1,6 +1,6 @@
-// Package wordcount is a map-reduce job that counts the words of all text files under a directory.
-// A plan cuts the files into splits, a map counts each split, and a tree of merges adds up the
-// counts while the map is still running. Package textfiles defines text files and words.
+// Package wordcount (example) is a map-reduce job that counts the words of all text files under a
+// directory. A plan cuts the files into splits, a map counts each split, and a tree of merges adds
+// up the counts while the map is still running. Package textfiles defines text files and words.
 //
 // All workers must see the same directory, because the job contains only its path.
 package wordcount

@@ -1,5 +1,6 @@
-// Package mrstats defines the statistics of map-reduce jobs, and assembles them into the report
-// that the command line and the dashboard show. Applications read data.Table.Counters instead.
+// Package mrstats (SDK plumbing) defines the statistics of map-reduce jobs, and assembles them into
+// the report that the command line and the dashboard show. Applications read data.Table.Counters
+// instead.
 //
 // Each map and reduce task returns its statistics as part of its result. The cluster records
 // exactly one result per task, so a sum over results counts every record once, whatever was retried

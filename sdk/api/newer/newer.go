@@ -1,4 +1,5 @@
-// Package newer is the version check for a client that may be newer than its node (version skew).
+// Package newer (SDK plumbing) is the version check for a client that may be newer than its node
+// (version skew).
 //
 // A node rejects a call that it does not know, but it ignores an unknown field: a job would run
 // without its signal, or a filtered list would contain all jobs. So before the first request that

@@ -1,5 +1,5 @@
-// Package storefiles is plumbing that sdk/data shares with the command line, not an API for
-// applications. It knows the names that Fanfold writes in a data store, and deletes only those.
+// Package storefiles (SDK plumbing) knows the names that Fanfold writes in a data store, and
+// deletes only those. Package sdk/data and the command line share it.
 //
 // A store also has the user's inputs and outputs, so a file's directory does not show who owns it.
 // Only its whole name does:

@@ -1,7 +1,7 @@
-// Package wire contains the transport code that nodes and clients share: the protobuf [Codec],
-// address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]), Retry-After handling
-// ([Heeding]), streams over HTTP/1.1 ([Duplex]) and through proxies ([KeepAlive]), and the transfer
-// of large values ([Upload], [Download]).
+// Package wire (SDK plumbing) contains the transport code that nodes and clients share: the
+// protobuf [Codec], address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]),
+// Retry-After handling ([Heeding]), streams over HTTP/1.1 ([Duplex]) and through proxies
+// ([KeepAlive]), and the transfer of large values ([Upload], [Download]).
 package wire
 
 import (

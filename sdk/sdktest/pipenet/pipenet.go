@@ -1,7 +1,7 @@
-// Package pipenet is an in-memory network. It has listeners and connections but uses no sockets, so
-// it works in a testing/synctest bubble. Links between hosts can be cut and healed. As in a real
-// network partition, a cut link causes no errors: data and the closing of a connection are delayed
-// until it heals.
+// Package pipenet (SDK plumbing) is an in-memory network. It has listeners and connections but uses
+// no sockets, so it works in a testing/synctest bubble. Links between hosts can be cut and healed.
+// As in a real network partition, a cut link causes no errors: data and the closing of a connection
+// are delayed until it heals.
 //
 // The package does not depend on Fanfold. All methods are safe for concurrent use.
 package pipenet

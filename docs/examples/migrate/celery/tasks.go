@@ -1,4 +1,5 @@
-// Package celery holds the code of docs/migrate/celery.md: Celery's features, written for Fanfold.
+// Package celery (example) holds the code of docs/migrate/celery.md: Celery's features, written for
+// Fanfold.
 package celery
 
 import (

@@ -1,5 +1,5 @@
-// Package hangfire holds the code of docs/migrate/hangfire.md: Hangfire's features, written for
-// Fanfold.
+// Package hangfire (example) holds the code of docs/migrate/hangfire.md: Hangfire's features,
+// written for Fanfold.
 package hangfire
 
 import (

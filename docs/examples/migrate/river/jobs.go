@@ -1,4 +1,4 @@
-// Package river is the code of docs/migrate/river.md, for users of River and Asynq.
+// Package river (example) is the code of docs/migrate/river.md, for users of River and Asynq.
 package river
 
 import (

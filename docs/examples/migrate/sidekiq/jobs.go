@@ -1,5 +1,5 @@
-// Package sidekiq holds the code of docs/migrate/sidekiq.md: Sidekiq's features, written for
-// Fanfold.
+// Package sidekiq (example) holds the code of docs/migrate/sidekiq.md: Sidekiq's features, written
+// for Fanfold.
 package sidekiq
 
 import (

@@ -1,4 +1,4 @@
-// Package handlers implements the shop's tasks.
+// Package handlers (example) implements the shop's tasks.
 package handlers
 
 import (

@@ -1,5 +1,5 @@
-// Package jobs declares the shop's tasks and workflows. It has no handlers, so producers import it
-// without the handlers' dependencies.
+// Package jobs (example) declares the shop's tasks and workflows. It has no handlers, so producers
+// import it without the handlers' dependencies.
 package jobs
 
 import (

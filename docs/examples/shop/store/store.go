@@ -1,5 +1,5 @@
-// Package store is the shop's PostgreSQL database. Its payments table stands in for a payment
-// provider.
+// Package store (example) is the shop's PostgreSQL database. Its payments table stands in for a
+// payment provider.
 package store
 
 import (

@@ -1,7 +1,7 @@
-// Package certs loads the TLS certificates of a node or a client from a directory, and reloads them
-// when they change. A [Folder] is such a directory, a [Set] its contents at one time, and an
-// [Identity] the owner of a certificate. Nodes, the SDK and the command line use the package;
-// package authority creates the directories.
+// Package certs (SDK plumbing) loads the TLS certificates of a node or a client from a directory,
+// and reloads them when they change. A [Folder] is such a directory, a [Set] its contents at one
+// time, and an [Identity] the owner of a certificate. Nodes, the SDK and the command line use the
+// package; package authority creates the directories.
 //
 // The files have the names of a Kubernetes TLS secret, so one can be mounted unchanged.
 package certs

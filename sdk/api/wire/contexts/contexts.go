@@ -1,5 +1,5 @@
-// Package contexts stores named connection settings for clusters, like the contexts of kubectl. The
-// command line, the Go SDK and the Python SDK share one [File] of them.
+// Package contexts (SDK plumbing) stores named connection settings for clusters, like the contexts
+// of kubectl. The command line, the Go SDK and the Python SDK share one [File] of them.
 package contexts
 
 import (
