@@ -207,6 +207,8 @@ func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState)
 	if n.HasItems() && task.Shard == "" {
 		tasks, _ := d.listTasks(ctx, n.Job, n.Step, maxFailedTasks)
 		s.Failures, task.Attempts = items.Groups(tasks), nil
+		// That reason counts the attempts of the step itself, which has none. The failures say more.
+		task.Reasons = slices.DeleteFunc(task.Reasons, func(r *apiv1.Reason) bool { return r.GetCode() == "DEAD" })
 		if n.Step.GetKind() == "map" {
 			times, _ := d.itemTimes(ctx, n.Job, n.Step) // optional
 			s.Slowest = firstOf(times.Slowest, maxSlowestSelected).Rows
