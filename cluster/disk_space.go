@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -137,8 +138,9 @@ func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
 	if level < intakeLevel {
 		what += " and large results must wait"
 	}
-	return &fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS, Message: what +
-		" because too many nodes are low on disk space (" + strings.Join(full, ", ") + "): make room on their disks, or delete finished jobs"}
+	return &fsm.Refusal{Code: fsm.CodeOverloaded, Subcode: subcode.DiskFull, RetryAfterMS: intakeRetryMS,
+		Message: what + " because too many nodes are low on disk space (" + strings.Join(full, ", ") +
+			"): make room on their disks, or delete finished jobs"}
 }
 
 // rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.

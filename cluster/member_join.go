@@ -3,14 +3,15 @@ package cluster
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const joinRetry = 300 * time.Millisecond
@@ -20,9 +21,10 @@ const joinRetry = 300 * time.Millisecond
 var ErrMisfit = errors.New("cluster: this node's configuration conflicts with the other nodes")
 
 // errJoin is a permanent failure to join.
-type errJoin struct{ reason string }
+type errJoin struct{ reason error }
 
-func (e *errJoin) Error() string        { return "cluster: this node cannot join: " + e.reason }
+func (e *errJoin) Error() string        { return "cluster: this node cannot join: " + e.reason.Error() }
+func (e *errJoin) Unwrap() error        { return e.reason }
 func (e *errJoin) Is(target error) bool { return target == ErrMisfit }
 
 // askToJoin asks the leader to add this node, and waits until it is a voter. It returns an error only if
@@ -38,7 +40,7 @@ func (n *Node) askToJoin(ctx context.Context, i *instance, found survey) error {
 	case err == nil:
 		n.logger.Info("joined the cluster", "through", through.address)
 		return n.changeIdentity(func(id *datadir.Identity) { id.Joining = false })
-	case found.leader != nil && strings.Contains(err.Error(), removedPhrase):
+	case found.leader != nil && subcode.Of(wire.InfoOf(err)) == subcode.NodeRemoved:
 		return n.acceptRemoval(found.leader.NodeId)
 	case errors.Is(err, ErrMisfit):
 		return err
@@ -62,7 +64,7 @@ func (n *Node) callAddNode(ctx context.Context, through, raftAddress, apiAddress
 		Id: n.cfg.NodeID, RaftAddress: raftAddress, ApiAddress: apiAddress, ClusterId: clusterID}))
 	switch connect.CodeOf(err) {
 	case connect.CodeInvalidArgument, connect.CodeAlreadyExists, connect.CodeFailedPrecondition:
-		return "", &errJoin{err.Error()}
+		return "", &errJoin{err}
 	}
 	if err != nil {
 		return "", err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -82,10 +83,6 @@ func (n *Node) transferBeforeRemoval(ctx context.Context, i *instance, to []raft
 	}
 }
 
-// removedPhrase is in the errors by which a leader tells a node of its removal: that of removals.check,
-// and the API's rejection of a revoked certificate, which has no code of its own.
-const removedPhrase = "was removed from the cluster"
-
 // removals holds the nodes that an operator has removed through this leader. A node that was still
 // joining keeps asking to be added, which would undo its removal. They count only within their term,
 // because another leader may readmit them.
@@ -118,6 +115,8 @@ func (r *removals) check(id string, term uint64) error {
 	if r.term != term || !r.ids[id] {
 		return nil
 	}
-	return refusal(fsm.CodeConflict, "node %s %s: to add it again, start it with a new data directory",
-		id, removedPhrase)
+	return &fsm.Refusal{
+		Code: fsm.CodeConflict, Subcode: subcode.NodeRemoved,
+		Message: "node " + id + " was removed from the cluster: to add it again, start it with a new data directory",
+	}
 }

@@ -117,7 +117,7 @@ func (n *Node) warnOfStranger(r peerReport) {
 func (n *Node) checkStrangers(i *instance, found survey) error {
 	for _, r := range found.foreign {
 		if i.isSoleMember() && !n.currentIdentity().HadPeers && slices.Contains(n.cfg.Join, r.address) {
-			return &errJoin{fmt.Sprintf("%s belongs to cluster %s, but the data directory %s has a cluster "+
+			return &errJoin{fmt.Errorf("%s belongs to cluster %s, but the data directory %s has a cluster "+
 				"of its own: start the node without --join, or move that directory aside",
 				r.address, r.ClusterId, n.cfg.DataDir)}
 		}

@@ -2,6 +2,7 @@ package dag
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -17,12 +18,16 @@ import (
 
 // decodeError is an error of encoding/json with a text of our own.
 type decodeError struct {
-	text  string
-	cause error
+	text         string
+	cause        error
+	unknownField string
 }
 
 func (e *decodeError) Error() string { return e.text }
 func (e *decodeError) Unwrap() error { return e.cause }
+
+// UnknownField returns the name of the field that was rejected as unknown, or "".
+func (e *decodeError) UnknownField() string { return e.unknownField }
 
 // explain rewords the error with which encoding/json has refused to decode data into a T. strict
 // says that unknown fields were disallowed.
@@ -30,13 +35,17 @@ func explain[T any](cause error, data []byte, strict bool) error {
 	padded := append(bytes.Clone(data), ' ') // a token that is cut off counts as followed by a space
 	if mistake := jsonsyntax.Check(padded); mistake != nil {
 		mistake.Char = rune(padded[mistake.Offset]) // the stored texts name a byte
-		return &decodeError{mistake.Error(), cause}
+		return &decodeError{text: mistake.Error(), cause: cause}
 	}
 	c := typeChecker{window: newWindow(Bytes(data)), data: data, strict: strict}
 	if err := c.check(reflect.TypeFor[T](), "", nil); err != nil {
-		return &decodeError{err.Error(), cause}
+		explained := &decodeError{text: err.Error(), cause: cause}
+		if inner, ok := errors.AsType[*decodeError](err); ok {
+			explained.unknownField = inner.unknownField
+		}
+		return explained
 	}
-	return &decodeError{"json: cannot unmarshal the document", cause}
+	return &decodeError{text: "json: cannot unmarshal the document", cause: cause}
 }
 
 // typeChecker finds the first value of a valid document that does not fit its Go type.
@@ -93,7 +102,9 @@ func (c typeChecker) checkMember(t reflect.Type, path []string) error {
 	return c.value(0)
 }
 
-func unknownField(name string) error { return portable.Errorf("json: unknown field %q", name) }
+func unknownField(name string) error {
+	return &decodeError{text: portable.Sprintf("json: unknown field %q", name), unknownField: name}
+}
 
 // findField returns the type of the field that receives a member, or nil, and extends path to it.
 func findField(t reflect.Type, key string, path []string) (reflect.Type, []string) {

@@ -178,8 +178,6 @@ const (
 	WhyScheduled = view.WhyScheduled
 	// Deprecated: Use [view.WhyBlocked].
 	WhyBlocked = view.WhyBlocked
-	// Deprecated: Use [view.WhyRetry].
-	WhyRetry = view.WhyRetry
 	// Deprecated: Use [view.WhyQueuePaused].
 	WhyQueuePaused = view.WhyQueuePaused
 	// Deprecated: Use [view.WhyRateLimited].

@@ -295,6 +295,7 @@ const (
 	RoleJoin    = tokens.Join
 
 	WhyNoFreeSlot = view.WhyNoFreeSlot
+	WhyRetry      = view.WhyRetry
 	WhyRunning    = view.WhyRunning
 
 	DeliveryDelivered = webhooks.DeliveryDelivered

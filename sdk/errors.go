@@ -11,7 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // Errors returned by calls. Test for them with errors.Is; the returned errors add details and what
@@ -181,6 +183,8 @@ type APIError struct {
 	Leader     string        // NOT_LEADER: the leader's address
 	RetryAfter time.Duration // OVERLOADED, OVER_BUDGET, NO_LEADER
 	kind       error
+	subcode    string
+	job        string // the job that subcode refers to
 }
 
 func (e *APIError) Error() string {
@@ -219,6 +223,8 @@ func apiError(info *apiv1.ErrorInfo) *APIError {
 		Code: info.GetCode(), Message: info.GetMessage(), Leader: info.GetLeader(),
 		RetryAfter: time.Duration(info.GetRetryAfterMs()) * time.Millisecond,
 		kind:       kinds[info.GetCode()],
+		subcode:    subcode.Of(info),
+		job:        subcode.JobOf(info),
 	}
 }
 
@@ -229,12 +235,8 @@ func wireError(err error) error {
 	if !errors.As(err, &ce) {
 		return err
 	}
-	for _, d := range ce.Details() {
-		if v, e := d.Value(); e == nil {
-			if info, ok := v.(*apiv1.ErrorInfo); ok {
-				return apiError(info)
-			}
-		}
+	if info := wire.InfoOf(ce); info != nil {
+		return apiError(info)
 	}
 	switch ce.Code() {
 	case connect.CodeInvalidArgument:

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
@@ -30,9 +30,11 @@ func (linkedFunctions) Send(
 	c := ClientOf(ctx)
 	q.Namespace = c.cfg.Namespace
 	start, submits := to.(*starter)
+	var jobKey string // the idempotency key of the submission
 	if submits {
 		identify := identifyJob(attemptOf(ctx, "Send").msg, q)
-		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), identify)}
+		noteKey := submitFunc(func(s *submitSettings) { jobKey = s.job.Key })
+		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), identify, noteKey)}
 		to = start
 	}
 	switch {
@@ -49,7 +51,7 @@ func (linkedFunctions) Send(
 	}
 	if refused := (*APIError)(nil); errors.As(err, &refused) && replay.Of(ctx).GuardsMessages() {
 		// A codec may encode equal inputs differently, so a conflict then proves nothing.
-		if refused.Code == "STALE" || c.cfg.Codec == nil && conflictsWithItself(refused, Info(ctx).Job, q) {
+		if refused.Code == "STALE" || c.cfg.Codec == nil && conflictsWithItself(refused, Info(ctx).Job, q.Key, jobKey) {
 			return "", replay.ErrMessageChanged
 		}
 		if limit := limitOf(refused, timeout); limit != nil {
@@ -104,11 +106,16 @@ func derivedJobID(sender, key string) string {
 	return id.String()
 }
 
-// conflictsWithItself reports whether an earlier attempt has made the submission q with another
-// input.
-func conflictsWithItself(e *APIError, sender string, q *apiv1.SendSignalRequest) bool {
-	own := strings.Contains(e.Message, q.Key) || strings.Contains(e.Message, derivedJobID(sender, q.Key))
-	return e.Code == "CONFLICT" && own && strings.Contains(e.Message, "with another workflow or input")
+// conflictsWithItself reports whether an earlier attempt has made a message's submission with another
+// input. A conflict over an ID or key that the application has chosen may be with anybody's job.
+func conflictsWithItself(e *APIError, sender, messageKey, jobKey string) bool {
+	switch e.subcode {
+	case subcode.IDReused:
+		return e.job == derivedJobID(sender, messageKey)
+	case subcode.KeyReused:
+		return jobKey == messageKey || e.job == derivedJobID(sender, messageKey)
+	}
+	return false
 }
 
 // limitError ends an attempt whose message must wait. It is a snooze, whose length the cluster
@@ -121,15 +128,13 @@ type limitError struct {
 
 const errorMessageWaits = "fanfold.MessageWaits"
 
-// limitOf returns nil unless a rejection is for a limit that time can free. Only the text tells a
-// full buffer from a large value.
+// limitOf returns nil unless a rejection is for a limit that time can free.
 func limitOf(e *APIError, timeout time.Duration) *limitError {
 	limit := &limitError{cause: e, timeout: timeout}
 	switch {
-	case e.Code == "OVER_BUDGET":
-	case e.Code == "TOO_LARGE" && strings.Contains(e.Message, "the signal buffer is full"):
-	case e.Code == "TOO_LARGE" && strings.Contains(e.Message, "buffered signals, the maximum"):
-		limit.inbox, _, _ = strings.Cut(strings.TrimPrefix(e.Message, "job "), " ")
+	case e.Code == "OVER_BUDGET", e.subcode == subcode.SubjectFull:
+	case e.subcode == subcode.InboxFull:
+		limit.inbox = e.job
 	default:
 		return nil
 	}

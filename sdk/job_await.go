@@ -160,8 +160,8 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 		return w.result, nil
 	case <-ctx.Done():
 		a.drop(id, w) // no examination changes w afterwards
-		if w.reason != "" {
-			return nil, &blockedError{context.Cause(ctx), w.reason}
+		if w.reason.text != "" {
+			return nil, &blockedError{context.Cause(ctx), w.reason.text}
 		}
 		return nil, context.Cause(ctx)
 	}

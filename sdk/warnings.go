@@ -13,10 +13,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/dag/subcode"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // warned holds the warnings that the process has logged. Their subjects come from the program's
@@ -78,12 +79,18 @@ type diagnoses struct {
 	logged    map[string]bool // reasons, since the client was last without waiters
 }
 
+// stuckReason says why a job makes no progress.
+type stuckReason struct {
+	text    string // "": no reason is known
+	failure bool   // it is an ordinary failed attempt
+}
+
 // diagnosis is the part of a waiter that says why its job is stuck. The awaiter's mutex guards it.
 type diagnosis struct {
 	began    time.Time
 	deadline time.Time // zero: none
 	due      time.Time // of the next examination
-	reason   string    // "": none is known
+	reason   stuckReason
 	since    time.Time // when the reason was first seen
 	logged   bool
 	// failureLogged is apart from logged, so that neither kind of warning suppresses the other.
@@ -94,7 +101,7 @@ type diagnosis struct {
 // examination shortly precedes the deadline, whose error is not to wait for a request.
 func (d *diagnosis) schedule(now time.Time) {
 	d.due = now.Add(max(firstDiagnosis, now.Sub(d.began)/4))
-	if d.reason != "" && !d.logged && !isFailure(d.reason) {
+	if d.reason.text != "" && !d.logged && !d.reason.failure {
 		d.due = now.Add(firstDiagnosis)
 	}
 	if timeout := d.deadline.Sub(d.began); timeout >= minDiagnosed {
@@ -136,10 +143,12 @@ func (a *awaiter) diagnose() {
 		each = max(each, time.Duration(waiters)*pausePerWaiter)
 		switch {
 		case !a.noteReason(id, reason, errors.Is(err, ErrDenied)):
-		case isFailure(reason):
-			a.client.log.Warn("a task of an awaited job has failed, and will be retried", "job", id, "reason", reason)
+		case reason.failure:
+			a.client.log.Warn("a task of an awaited job has failed, and will be retried",
+				"job", id, "reason", reason.text)
 		default:
-			a.client.log.Warn("an awaited job cannot proceed; `fanfold explain` has the details", "job", id, "reason", reason)
+			a.client.log.Warn("an awaited job cannot proceed; `fanfold explain` has the details",
+				"job", id, "reason", reason.text)
 		}
 	}
 }
@@ -186,41 +195,36 @@ func (a *awaiter) endRound(pause time.Duration) {
 }
 
 // noteReason records the outcome of an examination, and reports whether to log it.
-func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
+func (a *awaiter) noteReason(id string, reason stuckReason, denied bool) (log bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	d, now := &a.diagnoses, time.Now()
 	d.denied = d.denied || denied
 	for _, w := range a.waiting[id] {
-		if w.reason == "" || isFailure(w.reason) {
+		if w.reason.text == "" || w.reason.failure {
 			w.since = now
 		}
 		w.reason = reason
-		if isFailure(reason) {
+		if reason.failure {
 			log = log || !w.failureLogged
 			w.failureLogged = true
-		} else if reason != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason)) {
+		} else if reason.text != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason.text)) {
 			w.logged, log = true, true
 		}
 		w.schedule(now)
 	}
-	if !log || d.logged[reason] || len(d.logged) >= maxReasonsLogged {
+	if !log || d.logged[reason.text] || len(d.logged) >= maxReasonsLogged {
 		return false
 	}
 	if d.logged == nil {
 		d.logged = make(map[string]bool)
 	}
-	d.logged[reason] = true
+	d.logged[reason.text] = true
 	return true
 }
 
 func isStoreProblem(reason string) bool {
-	return strings.Contains(reason, link.StoreAdvice) || strings.Contains(reason, link.CredentialsAdvice)
-}
-
-// isFailure reports whether a reason is an ordinary failed attempt.
-func isFailure(reason string) bool {
-	return strings.Contains(reason, " failed on worker ") && !isStoreProblem(reason)
+	return strings.Contains(reason, datamarker.StoreAdvice) || strings.Contains(reason, datamarker.CredentialsAdvice)
 }
 
 // mayRunMapReduce reports whether a step has the name of one that calls mappers or reducers. Those
@@ -230,9 +234,9 @@ func mayRunMapReduce(step string) bool {
 	return importsData && slices.Contains([]string{"scan", "plan", "map", "reduce"}, path.Base(step))
 }
 
-// whyStuck returns why a job, or a job that it waits for, makes no progress, or "". It also
-// returns the number of clients that wait at the node.
-func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
+// whyStuck returns why a job, or a job that it waits for, makes no progress. It also returns
+// the number of clients that wait at the node.
+func (c *Client) whyStuck(id string) (reason stuckReason, waiters int, err error) {
 	ctx, cancel := context.WithTimeout(c.life, firstDiagnosis)
 	defer cancel()
 	for depth := 0; id != "" && depth < maxChildDepth; depth++ {
@@ -246,19 +250,19 @@ func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 			return err
 		})
 		if err != nil || e.GetStale() {
-			return "", waiters, err
+			return stuckReason{}, waiters, err
 		}
 		id = ""
 		for _, r := range e.GetReasons() {
 			switch r.GetCode() {
 			case "NO_WORKER", "DEADLOCK", "HELD":
-				return r.GetText(), waiters, nil
+				return stuckReason{text: r.GetText()}, waiters, nil
 			case "RETRY":
 				if isStoreProblem(r.GetText()) {
-					return r.GetText(), waiters, nil
+					return stuckReason{text: r.GetText()}, waiters, nil
 				}
-				if isFailure(r.GetText()) && mayRunMapReduce(e.GetStep()) {
-					reason = r.GetText()
+				if subcode.OfReason(r) == subcode.AttemptFailed && mayRunMapReduce(e.GetStep()) {
+					reason = stuckReason{text: r.GetText(), failure: true}
 				}
 			case "WAITING", "AWAITING":
 				id = r.GetJob()

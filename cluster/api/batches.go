@@ -11,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -144,7 +145,8 @@ func batchOf(v *fsm.View, id, namespace string) (*fsm.BatchView, error) {
 	}
 	b, err := v.Batch(batch)
 	if err == nil && b.Namespace != ns {
-		return nil, convert.Refuse(fsm.CodeNotFound, "no batch "+id+" in namespace "+ns)
+		return nil, convert.Refuse(fsm.CodeNotFound, "no batch "+id+" in namespace "+ns).
+			WithSubcode(subcode.UnknownBatch)
 	}
 	return b, err
 }
@@ -152,7 +154,8 @@ func batchOf(v *fsm.View, id, namespace string) (*fsm.BatchView, error) {
 // noBatch replaces fsm.ErrNotFound with an error that names the batch.
 func noBatch(id string, err error) error {
 	if errors.Is(err, fsm.ErrNotFound) {
-		return convert.Refuse(fsm.CodeNotFound, "no batch "+id+": it was never created, or its retention period has ended")
+		text := "no batch " + id + ": it was never created, or its retention period has ended"
+		return convert.Refuse(fsm.CodeNotFound, text).WithSubcode(subcode.UnknownBatch)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -121,7 +122,7 @@ func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 		case r.URL.Path == apiv1connect.FanfoldClusterStatusProcedure:
 			membership.ServeHTTP(w, r)
 		default:
-			rejectRequest(errors, w, r, authz.CodeUnauthenticated, removedMessage(who.Name))
+			rejectWith(errors, w, r, removedNode(who.Name))
 		}
 	})
 }
@@ -138,7 +139,7 @@ func (s *server) memberIDs(
 ) (*connect.Response[apiv1.ClusterStatusResponse], error) {
 	if !req.Msg.GetBrief() {
 		who, _ := ctx.Value(callerKey{}).(Caller)
-		return nil, wireError(&apiv1.ErrorInfo{Code: authz.CodeUnauthenticated, Message: removedMessage(who.Name)})
+		return nil, wireError(removedNode(who.Name))
 	}
 	status := s.host.Status()
 	res := &apiv1.ClusterStatusResponse{
@@ -151,9 +152,10 @@ func (s *server) memberIDs(
 	return connect.NewResponse(res), nil
 }
 
-func removedMessage(id string) string {
-	return fmt.Sprintf("client certificate rejected: node %s was removed from the cluster; an admin can "+
+func removedNode(id string) *apiv1.ErrorInfo {
+	text := fmt.Sprintf("client certificate rejected: node %s was removed from the cluster; an admin can "+
 		"readmit it with `fanfold cluster add %[1]s=RAFT/API`", id)
+	return &apiv1.ErrorInfo{Code: authz.CodeUnauthenticated, Subcode: subcode.NodeRemoved, Message: text}
 }
 
 // isNodeCall reports whether a request comes from a node. Over TLS only the certificate counts,

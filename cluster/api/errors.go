@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -54,13 +56,22 @@ const maxErrorMessage = 32 << 10
 
 // errorInfo converts an error to its API form. An unknown error becomes INTERNAL, and its details
 // go only to the node's log.
-func (s *server) errorInfo(err error) *apiv1.ErrorInfo {
+func (s *server) errorInfo(err error) *apiv1.ErrorInfo { return withSubcode(s.classify(err)) }
+
+// withSubcode fills in the default subcode. Without one, clients would take this node for an older
+// one, and decide by the message.
+func withSubcode(info *apiv1.ErrorInfo) *apiv1.ErrorInfo {
+	info.Subcode = cmp.Or(info.Subcode, subcode.Other)
+	return info
+}
+
+func (s *server) classify(err error) *apiv1.ErrorInfo {
 	var refusal *fsm.Refusal
 	var over *engine.OverloadedError
 	switch {
 	case errors.As(err, &refusal):
 		return &apiv1.ErrorInfo{Code: string(refusal.Code), Message: convert.Truncate(wording.Text(refusal.Message), maxErrorMessage),
-			RetryAfterMs: refusal.RetryAfterMS}
+			RetryAfterMs: refusal.RetryAfterMS, Subcode: refusal.Subcode, Job: refusal.Job}
 	case errors.As(err, &over):
 		return &apiv1.ErrorInfo{Code: convert.CodeOverloaded, Message: over.Error(), RetryAfterMs: over.RetryAfter.Milliseconds()}
 	case errors.Is(err, engine.ErrNotLeader):
@@ -69,7 +80,10 @@ func (s *server) errorInfo(err error) *apiv1.ErrorInfo {
 		return &apiv1.ErrorInfo{Code: convert.CodeOutcomeUnknown,
 			Message: "the leader changed during the call, which may have taken effect: it is safe to retry"}
 	case errors.Is(err, fsm.ErrNotFound):
-		return &apiv1.ErrorInfo{Code: string(fsm.CodeNotFound), Message: "no such job; list jobs with `fanfold job list`"}
+		return &apiv1.ErrorInfo{
+			Code: string(fsm.CodeNotFound), Subcode: subcode.UnknownJob,
+			Message: "no such job; list jobs with `fanfold job list`",
+		}
 	case errors.Is(err, pebble.ErrClosed):
 		return &apiv1.ErrorInfo{
 			Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS,
@@ -123,7 +137,7 @@ func (s *server) fail(err error) error {
 
 func wireError(info *apiv1.ErrorInfo) error {
 	e := connect.NewError(wireCodes[info.Code], errors.New(info.Message))
-	if d, err := connect.NewErrorDetail(info); err == nil {
+	if d, err := connect.NewErrorDetail(withSubcode(info)); err == nil {
 		e.AddDetail(d)
 	}
 	return e

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -207,7 +208,8 @@ func (s *server) jobIn(id, namespace string) (fsm.JobID, error) {
 }
 
 func notIn(namespace string, id fsm.JobID) error {
-	return convert.Refuse(fsm.CodeNotFound, "no job "+id.String()+" in namespace "+namespace)
+	return convert.Refuse(fsm.CodeNotFound, "no job "+id.String()+" in namespace "+namespace).
+		WithSubcode(subcode.UnknownJob)
 }
 
 // jobView reads a job of a namespace.

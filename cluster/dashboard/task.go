@@ -121,7 +121,8 @@ func (d *dashboard) withSuggestion(ctx context.Context, j *apiv1.JobStatus, why 
 		if err != nil {
 			break
 		}
-		if note := (offers.Need{Task: step.GetTask(), Queue: r.GetQueue()}).Missing(workers.GetWorkers()); strings.Contains(note, "did you mean") {
+		need := offers.Need{Task: step.GetTask(), Queue: r.GetQueue()}
+		if note, misspelled := need.Explain(workers.GetWorkers()); misspelled {
 			return append(why.GetReasons(), &apiv1.Reason{Text: note})
 		}
 		break

@@ -52,6 +52,13 @@ func Of(graph *dag.Graph) []Need {
 
 // Missing explains why none of the workers can run the task, or returns "" if one can.
 func (n Need) Missing(workers []*apiv1.Worker) string {
+	note, _ := n.Explain(workers)
+	return note
+}
+
+// Explain is like Missing, and also reports whether the note suggests another spelling of the task
+// or queue.
+func (n Need) Explain(workers []*apiv1.Worker) (note string, misspelled bool) {
 	elsewhere := ""
 	var offered, queues names
 	for _, worker := range workers {
@@ -68,20 +75,24 @@ func (n Need) Missing(workers []*apiv1.Worker) string {
 			case !serves(worker, n.Queue):
 				elsewhere = worker.GetName()
 			default:
-				return ""
+				return "", false
 			}
 		}
 	}
 	if elsewhere != "" {
 		if meant := plainjson.Nearest(n.Queue, queues.all); meant != "" && !queues.seen[n.Queue] {
-			return fmt.Sprintf("worker %s runs task %q, but no connected worker serves queue %q: did you mean %q?", elsewhere, n.Task, n.Queue, meant)
+			return fmt.Sprintf("worker %s runs task %q, but no connected worker serves queue %q: did you mean %q?",
+				elsewhere, n.Task, n.Queue, meant), true
 		}
-		return fmt.Sprintf("worker %s runs task %q, but does not serve queue %q: add the queue to a worker", elsewhere, n.Task, n.Queue)
+		return fmt.Sprintf("worker %s runs task %q, but does not serve queue %q: add the queue to a worker",
+			elsewhere, n.Task, n.Queue), false
 	}
 	if meant := plainjson.Nearest(n.Task, offered.all); meant != "" {
-		return fmt.Sprintf("no connected worker runs task %q: did you mean %q? The job waits until a worker runs it", n.Task, meant)
+		return fmt.Sprintf("no connected worker runs task %q: did you mean %q? The job waits until a worker runs it",
+			n.Task, meant), true
 	}
-	return fmt.Sprintf("no connected worker runs task %q: the job waits until one does (see `fanfold worker list`)", n.Task)
+	return fmt.Sprintf("no connected worker runs task %q: the job waits until one does (see `fanfold worker list`)",
+		n.Task), false
 }
 
 // maxNames limits the candidates for a spelling suggestion.

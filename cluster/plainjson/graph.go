@@ -1,6 +1,7 @@
 package plainjson
 
 import (
+	"errors"
 	"reflect"
 	"slices"
 	"strconv"
@@ -12,11 +13,11 @@ import (
 // Meant returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if it has
 // no suggestion.
 func Meant(err error) string {
-	_, quoted, _ := strings.Cut(err.Error(), "unknown field ")
-	name, unquoted := strconv.Unquote(quoted)
-	if unquoted != nil {
+	var rejected interface{ UnknownField() string }
+	if !errors.As(err, &rejected) || rejected.UnknownField() == "" {
 		return ""
 	}
+	name := rejected.UnknownField()
 	var known []string
 	fieldsOf(reflect.TypeFor[dag.Graph](), map[reflect.Type]bool{}, &known)
 	known = slices.DeleteFunc(known, func(k string) bool { return k == name }) // the name is valid only elsewhere

@@ -11,6 +11,10 @@ import (
 	"strings"
 )
 
+// RewindCommand marks the reason of a held job that says how to rewind it, so that its explanation
+// gives no second advice. Workers write it and the cluster stores it, so it must not change.
+const RewindCommand = "fanfold job retry"
+
 // Text rewords a message that dag or fsm has written, such as a rejection. It returns an unknown
 // message unchanged. Use Failure for a message that may be an application's.
 func Text(message string) string {

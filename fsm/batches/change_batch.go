@@ -1,6 +1,7 @@
 package batches
 
 import (
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -25,7 +26,9 @@ func (t Tx) lookupBatch(raw []byte) *batch {
 
 func unknownBatch(raw []byte) txn.Answer {
 	if id, ok := record.JobIDOf(raw); ok {
-		return txn.Reject(refusal.CodeNotFound, "there is no batch %s: it was never created, or its retention has expired", id)
+		r := refusal.New(refusal.CodeNotFound,
+			"there is no batch %s: it was never created, or its retention has expired", id)
+		return txn.Answer{Refusal: r.WithSubcode(subcode.UnknownBatch)}
 	}
 	return txn.Reject(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 }

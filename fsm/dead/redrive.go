@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
@@ -268,12 +269,14 @@ func (t Tx) StopRedrive(c *fsmpb.StopRedrive) txn.Answer {
 	}
 	b := t.Get(keyRedrive(RedriveID(id)))
 	if b == nil {
-		return txn.Reject(refusal.CodeNotFound,
+		r := refusal.New(refusal.CodeNotFound,
 			"there is no redrive %s: it was never started, or was forgotten after %d others", id, redrivesKept)
+		return txn.Answer{Refusal: r.WithSubcode(subcode.UnknownRedrive)}
 	}
 	d := decodeRedrive(RedriveID(id), b)
 	if d.start.Namespace != c.Namespace {
-		return txn.Reject(refusal.CodeNotFound, "there is no redrive %s in namespace %s", id, c.Namespace)
+		r := refusal.New(refusal.CodeNotFound, "there is no redrive %s in namespace %s", id, c.Namespace)
+		return txn.Answer{Refusal: r.WithSubcode(subcode.UnknownRedrive)}
 	}
 	if d.state != RedriveRunning {
 		return txn.Answer{Job: id, Existing: true}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -116,8 +117,10 @@ func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 	}
 	in := t.inbox(j)
 	if n := in.count(); n >= bufferMax && (!waits || in.find(l.name) != nil) {
-		return refusal.New(refusal.CodeTooLarge,
+		r := refusal.New(refusal.CodeTooLarge,
 			"job %s has %d buffered signals, the maximum: send more when it has consumed some", j.ID, n)
+		r.Job = j.ID.String()
+		return r.WithSubcode(subcode.InboxFull)
 	}
 	seq := t.NextSeq()
 	t.buffer(in, l.name, seq, l.encode())

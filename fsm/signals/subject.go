@@ -3,6 +3,7 @@ package signals
 import (
 	"math"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -54,9 +55,10 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) txn.An
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
 	waiter, n := t.firstWaiter(h), t.subject(h).signals.count
 	if a := decodeUsage(t.Get(keyUsage())); (waiter == nil || n > 0) && (n >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax) {
-		return txn.Reject(refusal.CodeTooLarge,
+		r := refusal.New(refusal.CodeTooLarge,
 			"the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them",
 			n, c.Name, c.Subject, a.n)
+		return txn.Answer{Refusal: r.WithSubcode(subcode.SubjectFull)}
 	}
 	t.rememberIn(c.Namespace, key, dedup)
 	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)

@@ -67,6 +67,7 @@ type Reason struct {
 	Steps    []string     // WhyBlocked: the dependencies that are not done
 	Job      record.JobID // the job that it waits for, if any
 	Shard    *uint64      // the item or fold node that the reason names, if it is about a whole step
+	Subcode  string       // WhyRetry: subcode.AttemptFailed, or ""
 }
 
 // Explanation says why a task is not done.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -38,6 +39,7 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 	case job.EndReleased:
 		r.Text = awaitsWorkerText(x.kindOf(ref))
 	default:
+		r.Subcode = subcode.AttemptFailed
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry",
 			tk.Attempts, max(job.MaxAttempts(x.v.Disk, ref, x.sp.Step), uint32(tk.RaisedLimit)), a.Worker, x.lastError(ref))
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
@@ -107,7 +108,8 @@ func (v View) retryNoteOfCall(j *job.Job, call *job.Entry) string {
 func (x *explainer) rewindAdvice(hold *job.Hold) string {
 	h := job.ReadJournal(x.v.Disk, x.j.Ref(x.step))
 	nothingToCut := hold.Entry <= min(h.Run, 1) || hold.Entry > h.Count && h.BegunStep() == nil
-	if nothingToCut || strings.Contains(hold.Reason, "fanfold job retry") || x.v.State.Version < meta.VersionRewind {
+	hasAdvice := strings.Contains(hold.Reason, wording.RewindCommand)
+	if nothingToCut || hasAdvice || x.v.State.Version < meta.VersionRewind {
 		return ""
 	}
 	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`, "+

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 )
 
 // A worker may have its own copy of an input, to which cp, git or an image build has given another
@@ -24,9 +25,9 @@ func (in *input) acceptCopy() error {
 		return err
 	}
 	if in.stamp.Hash == "" {
-		// `fanfold mapreduce` recognizes this error by "a copy with another modification time".
-		return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another modification time: "+
-			"submit the job again once all workers have the same file (cp -p and rsync -t keep the time)", in.path, ErrChanged))
+		return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has %s: "+
+			"submit the job again once all workers have the same file (cp -p and rsync -t keep the time)",
+			in.path, ErrChanged, datamarker.UnverifiedCopy))
 	}
 	hash, err := copyHashes.of(in.ctx, in.local, now)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"encoding"
 	"encoding/csv"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -15,6 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
@@ -126,10 +126,10 @@ func escapeFormulas(cells []string) {
 func writeLine(to *bufio.Writer, cells []string) error {
 	for i, cell := range cells {
 		if strings.Contains(cell, "\n") {
-			return errors.New("it has a line ending, and would become two lines: write it AsCSV or AsJSONLines")
+			return fmt.Errorf("it has a line ending, and would become two lines: %w", datamarker.ErrNeedsQuoting)
 		}
 		if len(cells) > 1 && strings.Contains(cell, "\t") {
-			return fmt.Errorf("column %d has a tab, and would be two columns: write it AsCSV or AsJSONLines", i+1)
+			return fmt.Errorf("column %d has a tab, and would be two columns: %w", i+1, datamarker.ErrNeedsQuoting)
 		}
 		if i > 0 {
 			_ = to.WriteByte('\t')

@@ -10,7 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -92,6 +95,52 @@ func TestAwait_SaysWithinSecondsThatTheStoreIsNotShared(t *testing.T) {
 			t.Errorf("Await returned %v, and logged %q", err, logged())
 		}
 	})
+}
+
+// editReasons changes the reasons in the explanations that a client receives.
+func editReasons(edit func(*apiv1.Reason)) connect.UnaryInterceptorFunc {
+	return func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			res, err := next(ctx, req)
+			if err != nil {
+				return nil, err
+			}
+			explanation, _ := res.Any().(*sdk.Explanation)
+			for _, r := range explanation.GetReasons() {
+				edit(r)
+			}
+			return res, nil
+		}
+	}
+}
+
+func TestAwait_ReportsAFailedMapperHoweverItIsWorded(t *testing.T) {
+	fails := sdk.NewTask("map", func(context.Context, int) (int, error) { return 0, fs.ErrClosed })
+	for node, edit := range map[string]func(*apiv1.Reason){
+		"reworded": func(r *apiv1.Reason) { r.Text = "reworded" },
+		"0.5": func(r *apiv1.Reason) {
+			r.Subcode = ""
+			r.Text = "attempt 1 of 3 failed on worker w: no; waiting to retry"
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := sdktest.NewCluster(t, 1)
+			c.StartWorker(sdk.WorkerConfig{}, fails)
+			c.ConfigureClients(func(cfg *sdk.ClientConfig) {
+				cfg.Interceptors = []connect.Interceptor{editReasons(edit)}
+			})
+			client, logged := loggingClient(t, c)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			job, err := fails.Submit(ctx, client, 0)
+			if err == nil {
+				_, err = job.Await(ctx)
+			}
+			if !strings.Contains(logged(), "has failed, and will be retried") {
+				t.Errorf("%s: Await returned %v, and logged %q", node, err, logged())
+			}
+		})
+	}
 }
 
 func TestWritten_NamesTheMachineOfLocalFiles(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // workspace is passed to every task of a MapReduce. It says where the job's files are and how keys
@@ -80,7 +80,7 @@ func (w workspace) unreachable(ctx context.Context, err error) error {
 	worker, store := sdk.Info(ctx).Worker, cmp.Or(w.Store, "?")
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && !strings.Contains(w.Store, "://") {
 		return fmt.Errorf("%s to a folder or bucket that they share, and submit the job again (a retry keeps its store): "+
-			"worker %s cannot find this job's data in the store %s: %w", link.StoreAdvice, worker, store, err)
+			"worker %s cannot find this job's data in the store %s: %w", datamarker.StoreAdvice, worker, store, err)
 	}
 	return fmt.Errorf("%w (worker %s, store %s)", err, worker, store)
 }

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 type apiError struct{ info *apiv1.ErrorInfo }
@@ -23,13 +22,8 @@ func infoOf(err error) *apiv1.ErrorInfo {
 	if own, ok := errors.AsType[*apiError](err); ok {
 		return own.info
 	}
-	if failed, ok := errors.AsType[*connect.Error](err); ok {
-		for _, detail := range failed.Details() {
-			value, _ := detail.Value()
-			if info, ok := value.(*apiv1.ErrorInfo); ok {
-				return info
-			}
-		}
+	if info := wire.InfoOf(err); info != nil {
+		return info
 	}
 	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN", Message: "the call was interrupted: it is safe to retry"}
 }

@@ -7,10 +7,10 @@ package tokenprobe
 import (
 	"context"
 	"net/http"
-	"strings"
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -53,8 +53,7 @@ func Ask(ctx context.Context, client *http.Client, address, cluster string) Answ
 		return Exist
 	case err == nil:
 		return Absent
-	case connect.CodeOf(err) == connect.CodeUnauthenticated && strings.Contains(err.Error(), "token"):
-		// A rejected certificate has the same code, and older nodes give no other sign.
+	case subcode.Of(wire.InfoOf(err)) == subcode.TokenRequired:
 		return Exist
 	case !connect.IsWireError(err):
 		return Unknown

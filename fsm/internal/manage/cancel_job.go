@@ -6,13 +6,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// reasonLetFinish is the reason for which Python workers let the tasks of a canceled job finish, as
-// Celery's revoke does. They stop them once the job has another reason.
-const reasonLetFinish = "revoked without terminate"
 
 // CancelJob ends a job as CANCELED: none of its tasks starts any more, and the leases of running
 // ones are revoked. It implements sdk.Client.Cancel.
@@ -20,7 +17,7 @@ const reasonLetFinish = "revoked without terminate"
 // Refusals: NOT_FOUND.
 //
 // If repeated, or if the job has ended: it returns the job's state and changes nothing, except
-// that it replaces reasonLetFinish.
+// that it replaces worker.ReasonLetFinish.
 func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
@@ -29,7 +26,7 @@ func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	if !j.State.Ended() {
 		j.Reason = refusal.Truncate(c.Reason, 1024)
 		workflow.Abort(t, j, job.CauseCanceled, record.JobCanceled)
-	} else if j.Reason == reasonLetFinish && t.Since(meta.VersionTerminate) {
+	} else if j.Reason == worker.ReasonLetFinish && t.Since(meta.VersionTerminate) {
 		j.Reason = refusal.Truncate(c.Reason, 1024)
 		j.Dirty = true
 		t.MarkChanged(j)

@@ -81,6 +81,16 @@ type Refusal struct {
 	// and 0 otherwise.
 	Rate     uint64
 	PeriodMS int64
+	// Subcode is a constant of package subcode, or "". Job is the ID of the job that it refers to,
+	// if any. Both are only for the caller, and must not be stored.
+	Subcode string
+	Job     string
+}
+
+// WithSubcode sets the subcode of a new Refusal, and returns r.
+func (r *Refusal) WithSubcode(subcode string) *Refusal {
+	r.Subcode = subcode
+	return r
 }
 
 func (r *Refusal) Error() string { return "fsm: " + r.Message }

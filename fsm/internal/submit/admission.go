@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -54,10 +55,11 @@ func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 	case o.StartByMs > 0 && o.StartWithinMs > 0:
 		return refusal.New(refusal.CodeInvalid, "start_by and start_within are both given: leave one out")
 	case o.StartByMs > 0 && o.StartByMs <= max(t.Wall+delayMS, c.NotBeforeMs):
-		return refusal.New(refusal.CodeInvalid, t.StoredText(
+		r := refusal.New(refusal.CodeInvalid, t.StoredText(
 			"the job must start by %s, which is in the past or before its start time: give a later deadline",
 			"the job must start by %s, which is over (or before its start time): give a later time, or drop the job"),
 			time.UnixMilli(o.StartByMs).UTC().Format(time.RFC3339))
+		return r.WithSubcode(subcode.StartDeadline)
 	}
 	return nil
 }

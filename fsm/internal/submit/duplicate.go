@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -37,7 +38,10 @@ func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb
 // answerDuplicateID answers a submission that has the ID of j.
 func answerDuplicateID(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.SubmitJob) txn.Answer {
 	if j.Namespace != c.Namespace || j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c) || !wasSubmittedWith(t, j, c.Input) {
-		return txn.Reject(refusal.CodeConflict, "job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
+		r := refusal.New(refusal.CodeConflict,
+			"job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
+		r.Job = j.ID.String()
+		return txn.Answer{Refusal: r.WithSubcode(subcode.IDReused)}
 	}
 	return txn.Answer{Job: j.ID, Existing: true, State: j.State}
 }
@@ -67,9 +71,11 @@ func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (
 	}
 	if t.Since(meta.VersionRepeats) {
 		if !repeatsKey(t, k, graph, c) {
-			return txn.Reject(refusal.CodeConflict,
+			r := refusal.New(refusal.CodeConflict,
 				"the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work",
-				c.Key, k.Job), true
+				c.Key, k.Job)
+			r.Job = k.Job.String()
+			return txn.Answer{Refusal: r.WithSubcode(subcode.KeyReused)}, true
 		}
 	} else if k.Sum != submissionSum(graph, c.Input) {
 		return txn.Reject(refusal.CodeConflict,

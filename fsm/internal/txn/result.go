@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -75,7 +76,9 @@ func Reject(code refusal.Code, format string, args ...any) Answer {
 // UnknownJob returns the rejection for a job ID that Tx.Lookup did not find.
 func UnknownJob(id []byte) Answer {
 	if j, ok := record.JobIDOf(id); ok {
-		return Reject(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
+		r := refusal.New(refusal.CodeNotFound,
+			"there is no job %s: it was never submitted, or was purged when its retention ended", j)
+		return Answer{Refusal: r.WithSubcode(subcode.UnknownJob)}
 	}
 	return Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 }

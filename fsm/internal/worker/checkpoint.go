@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -50,8 +49,7 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 		t.M.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
 	case l.Revoked:
-		return txn.Reject(refusal.CodeCanceled,
-			"job %s has ended%s: it can no longer save checkpoints", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
+		return rejectAfterEnd(t, ref.Job, "save checkpoints")
 	case len(c.Data) == 0:
 		return txn.Reject(refusal.CodeInvalid, "the checkpoint is empty: send a JSON document, or null")
 	case len(c.Data) > MaxCheckpointBytes:

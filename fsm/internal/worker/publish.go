@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -47,8 +48,7 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 		t.M.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked:
-		return txn.Reject(refusal.CodeCanceled,
-			"job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
+		return rejectAfterEnd(t, ref.Job, "publish attributes or views")
 	}
 	j := t.Job(ref.Job)
 	all := maps.Clone(j.Opts.GetAttributes())
@@ -136,4 +136,19 @@ type PublishedView struct {
 	Name string
 	AtMS int64
 	Doc  []byte
+}
+
+// ReasonLetFinish is the reason for which Python workers let the tasks of a canceled job finish, as
+// Celery's revoke does. They stop them once the job has another reason.
+const ReasonLetFinish = "revoked without terminate"
+
+// rejectAfterEnd rejects an action of a task whose job has ended.
+func rejectAfterEnd(t *txn.Tx, id record.JobID, action string) txn.Answer {
+	reason := workflow.EndReason(t, id)
+	r := refusal.New(refusal.CodeCanceled,
+		"job %s has ended%s: it can no longer %s", id, refusal.ReasonSuffix(reason), action)
+	if reason == ReasonLetFinish {
+		r.Subcode = subcode.LetFinish
+	}
+	return txn.Answer{Refusal: r}
 }

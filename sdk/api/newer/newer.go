@@ -69,7 +69,8 @@ func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Jo
 }
 
 // Explain rewrites the errors in results to suggest an upgrade if an older node rejected a graph.
-// Such a node reports the features that it does not know as invalid.
+// Such a node reports the features that it does not know as invalid. The texts matched here are
+// those of releases before 0.4, so they do not follow a rewording.
 func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*apiv1.SubmitResult) {
 	n, ok := api.(*node)
 	older := false

@@ -78,10 +78,14 @@ type ErrorInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// code is stable: NOT_LEADER, NO_LEADER, OUTCOME_UNKNOWN, OVERLOADED, NOT_FOUND, INVALID, CONFLICT,
 	// TOO_LARGE, TYPE_MISMATCH, STALE, NOT_ENDED, CANCELED, QUEUE_DRAINING, OVER_BUDGET, EXISTS, WEBHOOK_PAUSED, INTERNAL.
-	Code          string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`                                  // what is wrong and what to do next
-	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`                                    // NOT_LEADER: the leader's API address
-	RetryAfterMs  int64  `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // OVERLOADED, OVER_BUDGET, NO_LEADER
+	Code         string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Message      string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`                                  // what is wrong and what to do next
+	Leader       string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`                                    // NOT_LEADER: the leader's API address
+	RetryAfterMs int64  `protobuf:"varint,4,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // OVERLOADED, OVER_BUDGET, NO_LEADER
+	// subcode is stable, and tells apart the cases of one code; docs/errors.md lists them. It is ""
+	// only from a node before 0.6.
+	Subcode       string `protobuf:"bytes,5,opt,name=subcode,proto3" json:"subcode,omitempty"`
+	Job           string `protobuf:"bytes,6,opt,name=job,proto3" json:"job,omitempty"` // ID_REUSED, KEY_REUSED, INBOX_FULL: the job's ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,6 +146,20 @@ func (x *ErrorInfo) GetRetryAfterMs() int64 {
 		return x.RetryAfterMs
 	}
 	return 0
+}
+
+func (x *ErrorInfo) GetSubcode() string {
+	if x != nil {
+		return x.Subcode
+	}
+	return ""
+}
+
+func (x *ErrorInfo) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
 }
 
 // Value is a JSON document: inline up to 256 KiB, otherwise a blob.
@@ -786,12 +804,14 @@ var File_v1_job_proto protoreflect.FileDescriptor
 const file_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"\fv1/job.proto\x12\n" +
-	"fanfold.v1\x1a\x10v1/batches.proto\"w\n" +
+	"fanfold.v1\x1a\x10v1/batches.proto\"\xa3\x01\n" +
 	"\tErrorInfo\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\tR\x06leader\x12$\n" +
-	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\"E\n" +
+	"\x0eretry_after_ms\x18\x04 \x01(\x03R\fretryAfterMs\x12\x18\n" +
+	"\asubcode\x18\x05 \x01(\tR\asubcode\x12\x10\n" +
+	"\x03job\x18\x06 \x01(\tR\x03job\"E\n" +
 	"\x05Value\x12\x16\n" +
 	"\x06inline\x18\x01 \x01(\fR\x06inline\x12$\n" +
 	"\x04blob\x18\x02 \x01(\v2\x10.fanfold.v1.BlobR\x04blob\"B\n" +

@@ -1151,6 +1151,7 @@ type Reason struct {
 	Progress      *Progress `protobuf:"bytes,11,opt,name=progress,proto3" json:"progress,omitempty"`  // RUNNING: the worker's latest report
 	Shard         *uint64   `protobuf:"varint,12,opt,name=shard,proto3,oneof" json:"shard,omitempty"` // the item that a reason of a whole step names
 	Job           string    `protobuf:"bytes,40,opt,name=job,proto3" json:"job,omitempty"`            // the job that must finish first
+	Subcode       string    `protobuf:"bytes,13,opt,name=subcode,proto3" json:"subcode,omitempty"`    // RETRY: ATTEMPT_FAILED or OTHER; "" from a node before 0.6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1272,6 +1273,13 @@ func (x *Reason) GetShard() uint64 {
 func (x *Reason) GetJob() string {
 	if x != nil {
 		return x.Job
+	}
+	return ""
+}
+
+func (x *Reason) GetSubcode() string {
+	if x != nil {
+		return x.Subcode
 	}
 	return ""
 }
@@ -1934,7 +1942,7 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\tjob_state\x18\x03 \x01(\tR\bjobState\x12\x12\n" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x12,\n" +
-	"\areasons\x18\x06 \x03(\v2\x12.fanfold.v1.ReasonR\areasons\"\xf2\x02\n" +
+	"\areasons\x18\x06 \x03(\v2\x12.fanfold.v1.ReasonR\areasons\"\x8c\x03\n" +
 	"\x06Reason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x19\n" +
@@ -1949,7 +1957,8 @@ const file_v1_tasks_proto_rawDesc = "" +
 	" \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x120\n" +
 	"\bprogress\x18\v \x01(\v2\x14.fanfold.v1.ProgressR\bprogress\x12\x19\n" +
 	"\x05shard\x18\f \x01(\x04H\x00R\x05shard\x88\x01\x01\x12\x10\n" +
-	"\x03job\x18( \x01(\tR\x03jobB\b\n" +
+	"\x03job\x18( \x01(\tR\x03job\x12\x18\n" +
+	"\asubcode\x18\r \x01(\tR\asubcodeB\b\n" +
 	"\x06_shard\"\xc4\x02\n" +
 	"\x0eTellJobRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12'\n" +

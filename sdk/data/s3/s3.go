@@ -36,9 +36,9 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 func init() {
@@ -71,7 +71,8 @@ func open(address string) (*store, error) {
 	}
 	session, err := currentSession()
 	if err != nil {
-		return nil, &requestError{denied: true, err: fmt.Errorf("%s: %s: %w", link.CredentialsAdvice, address, err)}
+		err = fmt.Errorf("%s: %s: %w", datamarker.CredentialsAdvice, address, err)
+		return nil, &requestError{denied: true, err: err}
 	}
 	size, err := configuredPartSize()
 	if err != nil {

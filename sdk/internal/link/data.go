@@ -32,13 +32,6 @@ type Attempts interface {
 	LocatePanic(ctx context.Context, place string)
 }
 
-// The errors of a misconfigured data store contain one of these texts. Await logs such an error at
-// once, because the retries take minutes.
-const (
-	StoreAdvice       = "set FANFOLD_DATA, for all workers,"
-	CredentialsAdvice = "check the AWS credentials and settings"
-)
-
 // SummaryHeader carries the result of SummarizeInputs to the workers.
 const SummaryHeader = "fanfold-inputs"
 

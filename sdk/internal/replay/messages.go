@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // ErrMessageChanged means that a step has sent another message before.
@@ -42,7 +44,7 @@ func (x *Execution) MessageChanged() {
 func (x *Execution) holdMessage(step identity) {
 	x.Fail(fmt.Errorf("step %s: %w, which stays in effect: "+
 		"to send this one too, and each later one that differs from the message at its position, "+
-		"run `fanfold job retry %s --from %s:%d --resend`",
+		"run `"+wording.RewindCommand+" %s --from %s:%d --resend`",
 		step, ErrMessageChanged, x.key.job, x.host().Assignment().GetStep(), len(x.entries)+1))
 }
 

@@ -17,7 +17,8 @@ Message = dict[str, Any]
 def rejection(result: Message) -> Error:
     """The error of a SubmitResult that has one."""
     e = result["error"]
-    return refusal(e.get("code", ""), e.get("message", ""), int(e.get("retryAfterMs", 0)) / 1000)
+    retry_after = int(e.get("retryAfterMs", 0)) / 1000
+    return refusal(e.get("code", ""), e.get("message", ""), retry_after, e.get("subcode", ""))
 
 
 def submit_all(

@@ -114,6 +114,7 @@ class Connection(threading.Thread):
                 self._connect_as(release, node, proxied)
                 return
             except Refused as e:
+                # Only an older node rejects a field of the hello, and it gives no other sign.
                 too_new = e.error.code == "INVALID" and "unknown field" in str(e)
                 if not too_new or release == RELEASES[-1]:
                     raise

@@ -22,6 +22,7 @@ class Error(Exception):
     code = ""
     bulk: BulkProgress | None = None  # set on an error that interrupted Client.submit_many
     _unrouted = False  # the response was a 404 that no node has written
+    _subcode = ""  # see has_subcode
 
     def __init__(self, message: str, code: str = "", retry_after: float = 0.0) -> None:
         super().__init__(message)
@@ -208,9 +209,24 @@ def after_unknown(method: str, error: Error) -> OutcomeUnknown:
     """The error of a call whose earlier try may have taken effect. It keeps `error`'s class."""
     message = f"{method} may or may not have taken effect, and repeating it failed: {error}"
     kind = _UNKNOWN_KINDS.get(type(error), OutcomeUnknown)
-    return kind(message, retry_after=error.retry_after)
+    unknown = kind(message, retry_after=error.retry_after)
+    unknown._subcode = error._subcode
+    return unknown
 
 
-def refusal(code: str, message: str, retry_after: float = 0.0) -> Error:
+def refusal(code: str, message: str, retry_after: float = 0.0, subcode: str = "") -> Error:
     """The exception of a code of the API."""
-    return _KINDS.get(code, Error)(message or code, code, retry_after)
+    error = _KINDS.get(code, Error)(message or code, code, retry_after)
+    error._subcode = subcode
+    return error
+
+
+# What nodes up to release 0.5 write, which send no subcode. This does not follow a rewording.
+_OLDER_TEXTS = {"LET_FINISH": "revoked without terminate", "START_DEADLINE": "must start by"}
+
+
+def has_subcode(error: Error, subcode: str) -> bool:
+    """Whether a node's error is the given case of its code, as in docs/errors.md."""
+    if error._subcode:
+        return error._subcode == subcode
+    return _OLDER_TEXTS[subcode] in str(error)

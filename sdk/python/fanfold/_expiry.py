@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, TypeVar
 
-from ._errors import Invalid
+from ._errors import Invalid, has_subcode
 from ._values import document, instant, millis
 
 T = TypeVar("T")
@@ -46,7 +46,7 @@ def submit_expiring(
         try:
             return submit(graph, options | limit)
         except Invalid as e:
-            if "must start by" not in str(e):
+            if not has_subcode(e, "START_DEADLINE"):
                 raise
     # The cluster rejects a job that is too late already, but Celery returns a revoked one.
     on_time = {k: v for k, v in options.items() if k not in ("delay", "at")}

@@ -11,10 +11,9 @@ from typing import Any, TypeVar
 from ._attempt import place_of
 from ._client import Client
 from ._context import CALL_HEADER, Context, StopSignal
-from ._errors import Error, OverBudget, Unavailable
+from ._errors import Error, OverBudget, Unavailable, has_subcode
 from ._expiry import visible
 from ._outcome import PROCESS_DIED
-from ._revoke import REVOKED
 from ._values import base
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
@@ -136,7 +135,7 @@ class _ClusterHost:
             self._persist(lambda: self._client.call(method, request))
         except Error as e:
             # The task of a revoked job is meant to finish, although the job stores nothing more.
-            if e.code != "CANCELED" or REVOKED not in str(e):
+            if e.code != "CANCELED" or not has_subcode(e, "LET_FINISH"):
                 raise
 
     def _persist(self, call: Callable[[], dict[str, Any]]) -> dict[str, Any]:

@@ -14,8 +14,7 @@ import time
 from ._attempt import Attempt, place_of
 from ._client import Client
 from ._dispatcher import Dispatcher
-from ._errors import Error
-from ._revoke import REVOKED
+from ._errors import Error, has_subcode
 
 _INTERVAL = 1.0
 
@@ -46,5 +45,5 @@ def _is_terminated(client: Client, attempt: Attempt) -> bool:
     try:
         client.call("TellJob", request)
     except Error as e:
-        return e.code == "CANCELED" and REVOKED not in str(e)
+        return e.code == "CANCELED" and not has_subcode(e, "LET_FINISH")
     return False

@@ -374,7 +374,9 @@ def refused_by(error: dict[str, Any]) -> Refused:
         if detail.get("type") == "fanfold.v1.ErrorInfo":
             info = _error_info(str(detail.get("value", "")))
             code = str(info.get(1, "INTERNAL"))
-            return Refused(refusal(code, str(info.get(2, message)), int(info.get(4, 0)) / 1000), str(info.get(3, "")))
+            retry_after = int(info.get(4, 0)) / 1000
+            rejected = refusal(code, str(info.get(2, message)), retry_after, str(info.get(5, "")))
+            return Refused(rejected, str(info.get(3, "")))
     code = {"invalid_argument": "INVALID", "resource_exhausted": "TOO_LARGE", "unavailable": "NO_LEADER"}.get(str(error.get("code")), "")
     return Refused(refusal(code or str(error.get("code")).upper(), message))
 

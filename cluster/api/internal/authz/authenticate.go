@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/people"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -177,13 +178,14 @@ func (s *Authenticator) byToken(q request, set *fsm.Tokens, who Identity, proble
 		s.askToSignIn(q.w, q.Request, http.StatusUnauthorized, problem)
 		return admission{}
 	case q.secret == "":
-		return s.reject(q, CodeUnauthenticated, "authentication required: pass a token with --token, FANFOLD_TOKEN "+
-			"or a context; an admin can create one with `fanfold token create`")
+		return s.rejectCredentials(q, subcode.TokenRequired,
+			"authentication required: pass a token with --token, FANFOLD_TOKEN "+
+				"or a context; an admin can create one with `fanfold token create`")
 	case s.mayLackTokens():
 		return s.reject(q, codeNoLeader, "this node does not know the token, and has no leader to tell it about "+
 			"new ones: try again, or use another node")
 	}
-	return s.reject(q, CodeUnauthenticated,
+	return s.rejectCredentials(q, subcode.TokenRequired,
 		"the token is invalid, revoked or expired: create a new one with `fanfold token create`")
 }
 
@@ -227,6 +229,12 @@ func (s *Authenticator) user(r *http.Request) (by *Actor, name string) {
 
 func (s *Authenticator) reject(q request, code fsm.Code, message string) admission {
 	s.Reject(q.w, q.Request, &fsm.Refusal{Code: code, Message: message})
+	return admission{}
+}
+
+// rejectCredentials rejects a request as UNAUTHENTICATED, with the subcode why.
+func (s *Authenticator) rejectCredentials(q request, why, message string) admission {
+	s.Reject(q.w, q.Request, &fsm.Refusal{Code: CodeUnauthenticated, Subcode: why, Message: message})
 	return admission{}
 }
 

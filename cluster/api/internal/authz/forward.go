@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -67,7 +68,8 @@ func (s *Authenticator) fromNode(q request, set *fsm.Tokens, node bool) admissio
 	}
 	switch {
 	case s.isRemovedNode(who, vouched):
-		return s.reject(q, CodeUnauthenticated, "client certificate rejected: its node was removed from the cluster")
+		return s.rejectCredentials(q, subcode.NodeRemoved,
+			"client certificate rejected: its node was removed from the cluster")
 	case !required || vouched:
 		return s.asIdentity(q, who, set)
 	case !marked && q.secret != "":
@@ -114,7 +116,7 @@ func (s *Authenticator) asIdentity(q request, who Identity, set *fsm.Tokens) adm
 	}
 	token, ok := s.tokenOf(who, set)
 	if !ok {
-		return s.reject(q, CodeUnauthenticated, "the token was revoked or has expired")
+		return s.rejectCredentials(q, subcode.TokenRequired, "the token was revoked or has expired")
 	}
 	actor := who.withToken(token)
 	return admission{actor: actor, valid: func() bool { return s.stillHolds(actor) }}

@@ -1,7 +1,9 @@
 package convert
 
 import (
+	"cmp"
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -143,6 +145,9 @@ func Reason(r *fsm.Reason) *apiv1.Reason {
 	}
 	if !r.Job.IsZero() {
 		out.Job = r.Job.String()
+	}
+	if r.Why == fsm.WhyRetry {
+		out.Subcode = cmp.Or(r.Subcode, subcode.Other)
 	}
 	if r.Why == fsm.WhyRunning && r.Session != 0 {
 		out.Fence = fenceTo(r.Fence)

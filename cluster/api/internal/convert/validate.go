@@ -1,10 +1,12 @@
 package convert
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -95,7 +97,8 @@ func ParsePageSize(size uint32) (int, error) {
 	case size == 0:
 		return PageDefault, nil
 	case size > PageMax:
-		return 0, Invalid("page_size is %d; the maximum is %d", size, PageMax)
+		text := fmt.Sprintf("page_size is %d; the maximum is %d", size, PageMax)
+		return 0, Refuse(fsm.CodeInvalid, text).WithSubcode(subcode.PageSize)
 	}
 	return int(size), nil
 }

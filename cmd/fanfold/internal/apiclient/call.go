@@ -125,7 +125,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil || !transient(err) || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
-		info, busy := Info(err), wire.BusyOf(err)
+		info, busy := wire.InfoOf(err), wire.BusyOf(err)
 		if progress {
 			deadline = time.Now().Add(c.retryFor)
 		}

@@ -24,7 +24,6 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/sdk/api/newer"
-	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -177,19 +176,3 @@ func (c *Client) Get(ctx context.Context, address, path string) (*http.Response,
 
 // Close drops idle connections.
 func (c *Client) Close() { c.http.By.CloseIdleConnections() }
-
-// Info returns the ErrorInfo that an error of the API carries, or nil.
-func Info(err error) *apiv1.ErrorInfo {
-	var failed *connect.Error
-	if !errors.As(err, &failed) {
-		return nil
-	}
-	for _, detail := range failed.Details() {
-		if value, err := detail.Value(); err == nil {
-			if info, ok := value.(*apiv1.ErrorInfo); ok {
-				return info
-			}
-		}
-	}
-	return nil
-}

@@ -11,13 +11,14 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // transient reports whether a retry, later or at another node, may succeed.
 func transient(err error) bool {
-	if info := Info(err); info != nil {
+	if info := wire.InfoOf(err); info != nil {
 		switch info.GetCode() {
 		case "NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED":
 			return true
@@ -52,7 +53,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil || connect.CodeOf(err) == connect.CodeDeadlineExceeded {
 		return interrupted(ctx, err)
 	}
-	if info := Info(err); info != nil {
+	if info := wire.InfoOf(err); info != nil {
 		return Refused(info)
 	}
 	var failed *connect.Error
@@ -113,10 +114,10 @@ func Refused(info *apiv1.ErrorInfo) error {
 	}
 	switch info.GetCode() {
 	case "NOT_FOUND":
-		return exit.With(exit.NotFound, notFoundHint(info.GetMessage()), err)
+		return exit.With(exit.NotFound, notFoundHint(info), err)
 	case "INVALID", "TOO_LARGE":
-		if rest, ok := strings.CutPrefix(info.GetMessage(), "page_size is "); ok {
-			err = errors.New("--limit is " + rest) // every list command calls it that
+		if subcode.Of(info) == subcode.PageSize { // every list command calls that field --limit
+			err = errors.New(strings.ReplaceAll(info.GetMessage(), "page_size", "--limit"))
 		}
 		return exit.With(exit.Usage, "", err) // the message says what to fix
 	case "CONFLICT", "EXISTS", "QUEUE_DRAINING", "TYPE_MISMATCH":
@@ -130,7 +131,7 @@ func Refused(info *apiv1.ErrorInfo) error {
 		return exit.With(exit.Unavailable,
 			"retry when some jobs have finished; `fanfold queue show` and `fanfold cluster budget` show the quotas", err)
 	case "OVERLOADED":
-		if strings.Contains(info.GetMessage(), ": make room") {
+		if subcode.Of(info) == subcode.DiskFull {
 			return exit.With(exit.Unavailable,
 				"run `fanfold doctor --data DIR` on those machines to see their free space", err)
 		}
@@ -143,15 +144,18 @@ func Refused(info *apiv1.ErrorInfo) error {
 	return exit.With(exit.Failure, "", err)
 }
 
-// notFoundHint returns the next step for a NOT_FOUND error, or "" if the message has one.
-func notFoundHint(message string) string {
-	if strings.Contains(message, "`fanfold") {
+// listCommands has the command that lists what a subcode says is missing.
+var listCommands = map[string]string{
+	subcode.UnknownJob:     "`fanfold job list`",
+	subcode.UnknownBatch:   "`fanfold batch list`",
+	subcode.UnknownRedrive: "`fanfold dead redrives`",
+}
+
+// notFoundHint returns the next step for a NOT_FOUND error, or "" if it would repeat the message.
+func notFoundHint(info *apiv1.ErrorInfo) string {
+	command, ok := listCommands[subcode.Of(info)]
+	if !ok || strings.Contains(info.GetMessage(), command) {
 		return ""
 	}
-	for what, command := range map[string]string{"no redrive ": "dead redrives", "no batch ": "batch list", "no job ": "job list"} {
-		if strings.Contains(message, what) {
-			return "see `fanfold " + command + "`"
-		}
-	}
-	return ""
+	return "see " + command
 }

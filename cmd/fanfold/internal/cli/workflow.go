@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -48,7 +48,7 @@ func FilesInput(w *apiv1.Workflow, patterns []string, input string) (string, err
 		return input, nil
 	case w == nil || input != "null":
 		return "", exit.Usagef("--files requires --workflow, and takes the place of --input")
-	case !strings.HasPrefix(w.GetExample(), `{"inputs":[{"pattern":"/`):
+	case w.GetExample() != datamarker.SourceExample:
 		return "", exit.Usagef("the input of %s is not a data.Source: use --input; `fanfold workflow show %[1]s` has an example", w.GetName())
 	}
 	var source data.Source[string]

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -62,7 +63,7 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 				}
 			}
 			err = table.Print(cmd.Context(), output.PlainOnTerminal(a.Out), layout, limit)
-			if err != nil && strings.Contains(err.Error(), "AsCSV") {
+			if errors.Is(err, datamarker.ErrNeedsQuoting) {
 				return exit.With(exit.Usage, "add --format csv or --format jsonl", err)
 			} else if err != nil && types != "" {
 				return exit.With(exit.Failure, "check that --types names the program's key and value types", err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -104,7 +105,7 @@ func (s *session) whyStartOver(earlier checkpoint, status *sdk.JobStatus) string
 	case earlier.Remote != s.checkpoint.Remote:
 		return "a command, an option or the list of shipped files" + since
 	// A job keeps the data store that it was planned with, and the workers' setting is not visible.
-	case strings.Contains(status.GetError().GetMessage(), data.AddressVariable):
+	case strings.Contains(status.GetError().GetMessage(), datamarker.StoreVariable):
 		return "the last run did not reach its data store"
 	}
 	return ""

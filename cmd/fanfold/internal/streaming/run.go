@@ -20,6 +20,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -214,15 +215,12 @@ func (s *session) submit(ctx context.Context, hashLimit int64) error {
 
 // A worker needs the hash of an input whose copy has another modification time. Hashing a large
 // input first would delay every job, so that is left until a worker has reported such a copy.
-const (
-	hashedAtOnce = 64 << 20
-	lacksHash    = "a copy with another modification time" // in the error of package data
-)
+const hashedAtOnce = 64 << 20
 
 // runRemote follows the job, and replaces it once if a worker needs hashes that it lacks.
 func (s *session) runRemote(ctx context.Context, since time.Time) error {
 	failed := s.followRemote(ctx, since)
-	if failed == nil || !strings.Contains(failed.Error(), lacksHash) {
+	if failed == nil || !strings.Contains(failed.Error(), datamarker.UnverifiedCopy) {
 		return failed
 	}
 	if now, err := s.inputVersion(ctx); err != nil || now != s.checkpoint.Inputs {
