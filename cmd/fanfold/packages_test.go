@@ -18,7 +18,7 @@ var packageLabels = []struct {
 }{
 	{label: "test tooling", dirs: []string{"jepsen-lite", "dag/fuzz", "fsm/fsmtest", "fsm/golden"}},
 	{label: "SDK plumbing", dirs: []string{"sdk/api", "sdk/sdktest/pipenet", "dag/inputkey", "dag/jsonsyntax"}},
-	{label: "server internals", dirs: []string{"cluster", "engine", "fsm", "dag/portable", "dag/wording"}},
+	{label: "server internals", dirs: []string{"cluster", "engine", "fsm", "dag/portable", "dag/subcode", "dag/wording"}},
 	{label: "example", dirs: []string{"docs/examples"}},
 }
 
