@@ -1,9 +1,9 @@
 // Command fanfold-peer runs one benchmark workload against a running cluster. The harness in the
 // peers directory starts it, and runs the same workloads on other task systems; see README.md.
 //
-//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6
+//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7
 //
-// It prints one line of JSON. The cluster must be fresh, because W2 counts all succeeded jobs.
+// It prints one line of JSON. The cluster must be fresh, because W2 and W7 count all its jobs.
 package main
 
 import (
@@ -33,7 +33,7 @@ type peer struct {
 }
 
 var workloads = map[string]func(context.Context, *peer) (line, error){
-	"W1": enqueue, "W2": drain, "W3": latency, "W4": chains, "W5": mapReduce, "W6": functions,
+	"W1": enqueue, "W2": drain, "W3": latency, "W4": chains, "W5": mapReduce, "W6": functions, "W7": sustained,
 }
 
 func main() {
@@ -45,7 +45,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 1 || workloads[args[0]] == nil {
-		return errors.New("name one workload: W1 to W6")
+		return errors.New("name one workload: W1 to W7")
 	}
 	addresses := os.Getenv("PEER_FANFOLD")
 	if addresses == "" {

@@ -11,12 +11,14 @@ from pathlib import Path
 
 from .install import apt
 from .measure import Result, measure
-from .report import report
+from .report import WORKLOADS, report
 from .systems import SYSTEMS, System
 
-WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6"]
-# Only these have durable functions, which W6 measures.
-WITH_FUNCTIONS = {"fanfold", "dbos", "restate"}
+# The workloads that not every system's client has.
+ONLY_FOR = {
+    "W6": {"fanfold", "dbos", "restate"},
+    "W7": {"fanfold", "bullmq", "sidekiq", "river", "temporal"},
+}
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
 
@@ -28,7 +30,7 @@ def parser() -> argparse.ArgumentParser:
         "names",
         nargs="*",
         metavar="SYSTEM[:SETTING] | WORKLOAD",
-        help="default: all systems, and the workloads W1 to W6; Fanfold always runs",
+        help="default: all systems, and the workloads W1 to W7; Fanfold always runs",
     )
     p.add_argument("--runs", type=int, default=2, help="runs of each workload (default: 2)")
     p.add_argument("--out", type=Path, help="append every result to this JSON Lines file")
@@ -91,7 +93,7 @@ def main() -> int:
     for workload, run, (system, setting) in itertools.product(
         workloads, range(args.runs), selected
     ):
-        if system not in versions or (workload == "W6" and system.name not in WITH_FUNCTIONS):
+        if system not in versions or system.name not in ONLY_FOR.get(workload, SYSTEMS):
             continue
         result: Result = {"system": system.name, "setting": setting, "workload": workload}
         try:

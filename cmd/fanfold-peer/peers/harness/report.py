@@ -7,6 +7,8 @@ from typing import NamedTuple
 
 from .measure import Result
 
+WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6", "W7"]
+
 
 class Column(NamedTuple):
     heading: str
@@ -28,7 +30,8 @@ COLUMNS = [
     Column("map-reduce of 10,000, s", "W5", "round10000_s", lambda r: bool(r.get("round10000_ok"))),
     Column("recorded steps/s", "W6", "recorded_steps_per_s", lambda r: r.get("failed") == 0),
     Column("recorded step, ms", "W6", "recorded_step_ms"),
-    *(Column(f"{w} fsyncs", w, "fsyncs") for w in ("W1", "W2", "W3", "W4", "W5", "W6")),
+    Column("sustained tasks/s", "W7", "sustained_per_s", lambda r: r["completed"] == r["n"]),
+    *(Column(f"{w} fsyncs", w, "fsyncs") for w in WORKLOADS),
 ]
 
 

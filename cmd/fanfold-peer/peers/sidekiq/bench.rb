@@ -148,6 +148,25 @@ def w5
   { rounds: rs.size, round1000_s_p50: pct(rs, 0.5), round1000_s_best: pct(rs, 0), round10000_s: r3(s), round10000_ok: ok, how: 'push_bulk + Redis counter by hand (batches are in the paid Pro version)' }
 end
 
+def backlog = Sidekiq.redis { |r| r.llen('queue:default') }
+
+def w7
+  pid = worker
+  started = now
+  n = 0
+  while now - started < 60
+    next sleep(0.005) if backlog >= 5000
+
+    bulk('Noop', 1000) { |i| [noop(n + i)] }
+    n += 1000
+  end
+  sleep 0.005 while backlog.positive? && now - started < 120
+  seconds = now - started
+  stop pid
+  completed = Sidekiq.redis { |r| r.get('stat:processed') }.to_i - 1 # `worker` has run one job
+  { n: n, completed: completed, sustained_per_s: r3(completed / seconds) }
+end
+
 w = ARGV[0]
 puts JSON.generate({ workload: w, concurrency: CONC }.merge(send(w.downcase)))
 $stdout.flush
