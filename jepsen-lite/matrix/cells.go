@@ -72,7 +72,7 @@ var smoke = []Cell{
 	cell("register", "pause-leader"),
 	cell("submit", "upgrade-9d9adf1"),
 	cell("lease", "upgrade-7236bd8"),
-	cell("dag", "upgrade-7236bd8"),
+	secure(cell("dag", "upgrade-7236bd8")),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),
@@ -140,7 +140,9 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 		}
 		if tier != "smoke" {
 			upgrade := slices.ContainsFunc(cells[i].Nemeses, func(n string) bool { return slices.Contains(upgrades, n) })
-			cells[i].Secure = r.IntN(secureOneIn) == 0 && !upgrade // older releases do not support TLS
+			if r.IntN(secureOneIn) == 0 && !upgrade { // not every release supports TLS, so upgraded decides
+				cells[i].Secure = true
+			}
 		}
 	}
 	return cells, left, err
@@ -233,13 +235,18 @@ func large(nemeses []string, seed uint64) []Cell {
 	return cells
 }
 
+// secureUpgrades are the workloads that are upgraded from the newest release with TLS and tokens.
+var secureUpgrades = []string{"functions", "files", "map-reduce"}
+
 // upgraded pairs each workload that older releases support with one upgrade nemesis: the one that
 // it names, or else the next in turn. Those workloads are also upgraded from the newest release, which
 // most users have, and the basic ones from every release.
 func upgraded(upgrades []string) (cells []Cell) {
 	releases := nemesis.Releases()
+	newest := "upgrade-" + releases[len(releases)-1]
 	add := func(workload, upgrade string) {
 		c := cell(workload, upgrade)
+		c.Secure = upgrade == newest && slices.Contains(secureUpgrades, workload)
 		if !slices.ContainsFunc(cells, func(other Cell) bool { return other.String() == c.String() }) {
 			cells = append(cells, c)
 		}
@@ -259,7 +266,7 @@ func upgraded(upgrades []string) (cells []Cell) {
 		} else {
 			continue
 		}
-		add(w.Name, "upgrade-"+releases[len(releases)-1])
+		add(w.Name, newest)
 	}
 	return cells
 }

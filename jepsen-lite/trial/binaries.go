@@ -44,6 +44,9 @@ func (t *trial) nodeArgs() (args []string) {
 	return append(append(args, "--log-store", t.LogStore), t.work.NodeArgs...)
 }
 
+// firstSecure is the oldest release from which upgrades with TLS and tokens are tested.
+const firstSecure = "7236bd8"
+
 // chooseOlder builds the older release that an upgrade nemesis starts from. It rejects options that
 // the release does not support.
 func (t *trial) chooseOlder(ctx context.Context) error {
@@ -60,8 +63,9 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 		return errors.New("a run can start from only one older release: choose one upgrade nemesis")
 	case t.NonVoter:
 		return fmt.Errorf("commit %s does not support non-voters: omit --non-voter", from[0])
-	case t.Secure:
-		return fmt.Errorf("commit %s does not support TLS: omit --secure and the nemeses that need it", from[0])
+	case t.Secure && !hasFeaturesOf(from[0], firstSecure):
+		return fmt.Errorf("a secure upgrade needs commit %s or later: omit --secure and the nemeses that need it",
+			firstSecure)
 	case t.breakable:
 		return fmt.Errorf("commit %s does not support faults inside a node: omit those nemeses", from[0])
 	case t.work.Recent && !hasFeaturesOf(from[0], t.work.From):
