@@ -23,8 +23,8 @@ import (
 // cluster and namespace that can tell whether its job is gone. The cost is that the holds of a
 // decommissioned cluster remain until Forget is called.
 
-// maxNesting exceeds the greatest possible depth of child jobs.
-const maxNesting = 16
+// maxNesting exceeds the greatest possible depth of child jobs, which is 32.
+const maxNesting = 64
 
 // holdOf returns a job's hold. known is the KnownJobs response that names its cluster and
 // namespace.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -92,6 +94,23 @@ func TestSweep_FilesStayAndGoWithTheirJob(t *testing.T) {
 		s.purge(job)
 		s.sweepTakesAll()
 	})
+}
+
+func TestSweep_ADistantAncestorHoldsTheTableThatItReturns(t *testing.T) {
+	nested := durable.Declare[int, counts]("nested")
+	descend := func(ctx context.Context, levels int) (counts, error) {
+		if levels == 0 {
+			return durable.Call(ctx, words, data.List("a"))
+		}
+		return durable.Call(ctx, nested, levels-1)
+	}
+	onSite(t, func(s site) {
+		root, _ := finished(s, nested, 30)
+		isHold := func(path string) bool { return strings.HasSuffix(path, root) }
+		if !slices.ContainsFunc(filesBelow(s.T, s.dir), isHold) {
+			s.Errorf("job %s has no hold on its result", root)
+		}
+	}, nested.Bind(descend))
 }
 
 func TestSweep_WorkersDoItWhenTheTableHadTimeToBeRead(t *testing.T) {
