@@ -12,8 +12,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/subcode"
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // Errors returned by calls. Test for them with errors.Is; the returned errors add details and what
@@ -235,7 +235,7 @@ func wireError(err error) error {
 	if !errors.As(err, &ce) {
 		return err
 	}
-	if info := wire.InfoOf(ce); info != nil {
+	if info := errorinfo.Of(ce); info != nil {
 		return apiError(info)
 	}
 	switch ce.Code() {

@@ -7,8 +7,8 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag/subcode"
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
@@ -41,9 +41,12 @@ func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
 
 	unknown := ulid.Make().String()
 	_, err := w.other.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: unknown}))
-	want(wire.InfoOf(err), subcode.UnknownJob, "")
+	want(errorinfo.Of(err), subcode.UnknownJob, "")
+	signal := &apiv1.SendSignalRequest{Id: unknown, Name: "s", Value: []byte("1")}
+	_, err = w.other.SendSignal(t.Context(), connect.NewRequest(signal))
+	want(errorinfo.Of(err), subcode.UnknownJob, "")
 	_, err = w.other.GetBatch(t.Context(), connect.NewRequest(&apiv1.GetBatchRequest{Id: unknown}))
-	want(wire.InfoOf(err), subcode.UnknownBatch, "")
+	want(errorinfo.Of(err), subcode.UnknownBatch, "")
 	_, err = w.other.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{PageSize: 1 << 20}))
-	want(wire.InfoOf(err), subcode.PageSize, "")
+	want(errorinfo.Of(err), subcode.PageSize, "")
 }

@@ -30,8 +30,9 @@ const layers = `
 	fsm                                 <  engine
 	sdk/api/v1                          <  sdk/api/v1/apiv1connect
 	sdk/api/v1                          <  sdk/api/mrstats
-	sdk/api/mrstats                     <  cluster
-	sdk/api/mrstats                     <  sdk
+	sdk/api/v1                          <  sdk/api/errorinfo
+	sdk/api/mrstats, sdk/api/errorinfo  <  cluster
+	sdk/api/mrstats, sdk/api/errorinfo  <  sdk
 	sdk/api/storefiles                  <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk

@@ -194,7 +194,8 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*job.Job, *refusal.Refusal) {
 		what, j = "job "+id.String(), t.Job(id)
 	}
 	if j == nil || j.Namespace != c.Namespace {
-		return nil, refusal.New(refusal.CodeNotFound, "there is no %s in the namespace %s", what, c.Namespace)
+		return nil, refusal.New(refusal.CodeNotFound, "there is no %s in the namespace %s", what, c.Namespace).
+			WithSubcode(subcode.UnknownJob)
 	}
 	return j, nil
 }

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/dag/subcode"
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -53,7 +54,7 @@ func Ask(ctx context.Context, client *http.Client, address, cluster string) Answ
 		return Exist
 	case err == nil:
 		return Absent
-	case subcode.Of(wire.InfoOf(err)) == subcode.TokenRequired:
+	case subcode.Of(errorinfo.Of(err)) == subcode.TokenRequired:
 		return Exist
 	case !connect.IsWireError(err):
 		return Unknown

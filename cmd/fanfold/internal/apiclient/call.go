@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -125,7 +126,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil || !transient(err) || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
-		info, busy := wire.InfoOf(err), wire.BusyOf(err)
+		info, busy := errorinfo.Of(err), wire.BusyOf(err)
 		if progress {
 			deadline = time.Now().Add(c.retryFor)
 		}

@@ -12,13 +12,14 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/dag/subcode"
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // transient reports whether a retry, later or at another node, may succeed.
 func transient(err error) bool {
-	if info := wire.InfoOf(err); info != nil {
+	if info := errorinfo.Of(err); info != nil {
 		switch info.GetCode() {
 		case "NOT_LEADER", "NO_LEADER", "OUTCOME_UNKNOWN", "OVERLOADED":
 			return true
@@ -53,7 +54,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil || connect.CodeOf(err) == connect.CodeDeadlineExceeded {
 		return interrupted(ctx, err)
 	}
-	if info := wire.InfoOf(err); info != nil {
+	if info := errorinfo.Of(err); info != nil {
 		return Refused(info)
 	}
 	var failed *connect.Error

@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -120,7 +120,7 @@ func checkProbe(p apiclient.Probe) Finding {
 		return Finding{about, Pass,
 			fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
 	}
-	if info := wire.InfoOf(p.Err); info != nil {
+	if info := errorinfo.Of(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}
 	}
 	var name *net.DNSError

@@ -1,4 +1,5 @@
-package wire
+// Package errorinfo (SDK plumbing) extracts the ErrorInfo from the error of an API call.
+package errorinfo
 
 import (
 	"errors"
@@ -8,8 +9,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// InfoOf returns the detail of a node's error response, or nil for any other error.
-func InfoOf(err error) *apiv1.ErrorInfo {
+// Of returns the detail of a node's error response, or nil for any other error.
+func Of(err error) *apiv1.ErrorInfo {
 	failed, ok := errors.AsType[*connect.Error](err)
 	if !ok {
 		return nil
