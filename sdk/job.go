@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// State is the state of a job or task, as the API, command line and dashboard name it.
+// State is the state of a job or task, as the API and the command line name it.
 type State string
 
 // States of a job. Success, Failure and Canceled are final.

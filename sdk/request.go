@@ -29,7 +29,7 @@ type Request[In, Out any] struct {
 // NewRequest declares a request. It panics if the name is invalid.
 func NewRequest[In, Out any](name string) *Request[In, Out] {
 	mustBeValidName("request", name)
-	return &Request[In, Out]{&Signal[In]{name: name}}
+	return &Request[In, Out]{NewSignal[In](name)}
 }
 
 // ErrNoReply means that a job has consumed a request, and then finished or continued as new without

@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/selector"
+	"github.com/fanfold/fanfold/sdk/internal/signalset"
 )
 
 // Signal is a typed message that a running workflow receives from outside, such as a human approval
@@ -29,8 +30,11 @@ type Signal[T any] struct{ name string }
 // NewSignal declares a signal. It panics if the name is invalid.
 func NewSignal[T any](name string) *Signal[T] {
 	mustBeValidName("signal", name)
+	declaredSignals.Add(name, reflect.TypeFor[T]())
 	return &Signal[T]{name: name}
 }
+
+var declaredSignals signalset.Set
 
 // Name returns the signal's name.
 func (s *Signal[T]) Name() string { return s.name }

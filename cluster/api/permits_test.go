@@ -78,6 +78,7 @@ var calls = map[string]struct {
 	"AnnounceWorkflows":  {"work backup", authz.CodeForbidden, 0},
 	"ListWorkflows":      {"read submit operate", authz.CodeForbidden, 0},
 	"GetWorkflow":        {"read submit operate", authz.CodeForbidden, 0},
+	"DescribeSignal":     {"read submit operate", authz.CodeForbidden, 0},
 	"ListVersions":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListShown":          {"read submit operate", codeNotFound, 0},
 	"SetMap":             {"operate", codeNotFound, audited | affectsJobQueues},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/inbound"
+	"github.com/fanfold/fanfold/cluster/api/internal/signaltypes"
 	"github.com/fanfold/fanfold/cluster/find"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/history"
@@ -112,6 +113,7 @@ type server struct {
 	auth    *authz.Authenticator
 
 	viewStreams streamCounts
+	signalTypes signaltypes.Registry
 
 	backupMS atomic.Int64 // when it last served a backup
 }

@@ -140,6 +140,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	if err != nil {
 		return nil, nil, err
 	}
+	s.signalTypes.Note(eng, welcome.Key, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
 	if announcement != nil && (!announces || welcome.Resumed && !s.hasAnnounced(welcome.Session)) {
 		w.unannounced = announcement

@@ -64,6 +64,27 @@ func (s *server) GetWorkflow(
 		})
 }
 
+var _ = declare("DescribeSignal", policy{roles: authz.Read, scope: authz.Namespace})
+
+const maxSignalTasks = 100
+
+func (s *server) DescribeSignal(
+	ctx context.Context, req *connect.Request[apiv1.DescribeSignalRequest],
+) (*connect.Response[apiv1.DescribeSignalResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DescribeSignal, func(
+		_ context.Context, eng *engine.Engine, q *apiv1.DescribeSignalRequest,
+	) (*apiv1.DescribeSignalResponse, error) {
+		_, err := convert.ParseNamespace(q.GetNamespace())
+		if err := cmp.Or(err, convert.CheckName("signal", q.GetName())); err != nil {
+			return nil, err
+		}
+		if n := len(q.GetTasks()); n == 0 || n > maxSignalTasks {
+			return nil, convert.Invalid("name 1 to %d tasks of the job that waits for the signal", maxSignalTasks)
+		}
+		return &apiv1.DescribeSignalResponse{Example: s.signalTypes.Example(eng, q)}, nil
+	})
+}
+
 var _ = declare("DeleteWorkflow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
 
 func (s *server) DeleteWorkflow(

@@ -71,11 +71,11 @@ func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (an
 			v.Reasons = slices.DeleteFunc(v.Reasons, func(r *apiv1.Reason) bool { return r.GetJob() == "" })
 		}
 		v.Waits = d.waits(ctx, j)
-		d.fillSignalForms(ctx, j, v.Waits)
 		v.Tree.AwaitedSignals(func(name string, wait *apiv1.JournalEntry) {
 			one := signalWait{Signal: name, SinceMs: wait.GetStartedMs(), UntilMs: wait.GetDueMs()}
 			v.Waits = firstOf(append(v.Waits, one), maxSignalWaits).Rows
 		})
+		d.fillSignalForms(ctx, j, v.Waits)
 	}
 	d.loadTab(ctx, v)
 	v.Values = d.jobValues(ctx, j)

@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
+	"strconv"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster/dashboard/internal/signalform"
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -37,7 +41,7 @@ func (d *dashboard) waits(ctx context.Context, job *apiv1.JobStatus) (all []sign
 	return all
 }
 
-// maxSignalReaders limits the tasks whose input types a page looks up.
+// maxSignalReaders limits the tasks that a page asks about.
 const maxSignalReaders = 20
 
 // fillSignalForms gives each wait the initial texts of its forms.
@@ -57,8 +61,24 @@ func (d *dashboard) fillSignalForms(ctx context.Context, job *apiv1.JobStatus, w
 		return examples[task]
 	}
 	for i := range waits {
-		waits[i].Form = signalform.Infer(graph, waits[i].Signal, inputOf)
+		signal := waits[i].Signal
+		waits[i].Form = signalform.Infer(graph, signal, d.declaredExample(ctx, job, graph, signal), inputOf)
 	}
+}
+
+// declaredExample returns "" unless the workers of a job's tasks agree on a signal's type.
+func (d *dashboard) declaredExample(ctx context.Context, job *apiv1.JobStatus, graph *dag.Graph, signal string) string {
+	q := &apiv1.DescribeSignalRequest{Namespace: job.GetNamespace(), Name: signal, Version: job.GetVersion()}
+	for _, s := range graph.Steps {
+		runsTask := s.Task != "" && s.Kind != dag.StepSignal
+		if runsTask && len(q.Tasks) < maxSignalReaders && !slices.Contains(q.Tasks, s.Task) {
+			q.Tasks = append(q.Tasks, s.Task)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	res, _ := call(ctx, d.api.DescribeSignal, q) // there may be no leader, or one before 0.6
+	return res.GetExample()
 }
 
 // exampleInput returns "" unless a worker has registered the task under its own name.
@@ -76,6 +96,7 @@ func (d *dashboard) exampleInput(ctx context.Context, job *apiv1.JobStatus, task
 func (w signalWait) Fields(job string) url.Values {
 	return url.Values{
 		"name": {job}, "signal": {w.Signal}, "example": {w.Example}, "input": {w.Example}, "answers": {w.Answers},
+		"partial": {strconv.FormatBool(w.Partial)},
 	}
 }
 

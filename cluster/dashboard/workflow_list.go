@@ -118,7 +118,7 @@ type workflowCell struct {
 // Cells returns the row's counts in the order of the table's columns.
 func (r *workflowRow) Cells() []workflowCell {
 	cells := []workflowCell{{Jobs: r.Counts.GetJobs()}}
-	for _, state := range []string{"FAILURE", "SUCCESS", "RUNNING"} {
+	for _, state := range []string{"FAILURE", "SUCCESS", "RUNNING", "PAUSED", "CANCELED"} {
 		cells = append(cells, workflowCell{State: state, Jobs: r.Counts.GetStates()[state]})
 	}
 	return cells

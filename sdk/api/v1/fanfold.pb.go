@@ -3274,8 +3274,11 @@ type Hello struct {
 	// so that it cannot replace the stream in use. 0 is not compared.
 	Sequence          uint64 `protobuf:"varint,92,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	ReportsLostLeases bool   `protobuf:"varint,93,opt,name=reports_lost_leases,json=reportsLostLeases,proto3" json:"reports_lost_leases,omitempty"` // the worker sets Report.lease_lost whenever it applies
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// A JSON object with an example value for each signal that the worker's program declares. It is
+	// ignored if it exceeds 64 KiB. See DescribeSignal.
+	Signals       string `protobuf:"bytes,94,opt,name=signals,proto3" json:"signals,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -3418,6 +3421,13 @@ func (x *Hello) GetReportsLostLeases() bool {
 		return x.ReportsLostLeases
 	}
 	return false
+}
+
+func (x *Hello) GetSignals() string {
+	if x != nil {
+		return x.Signals
+	}
+	return ""
 }
 
 type QueueSlots struct {
@@ -7477,7 +7487,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
 	"\x05lines\x18\x03 \x03(\v2\x13.fanfold.v1.LogLineR\x05lines\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\rR\adropped\"\xbd\x04\n" +
+	"\adropped\x18\x04 \x01(\rR\adropped\"\xd7\x04\n" +
 	"\x05Hello\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
 	"\x04held\x18\x02 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12\x1c\n" +
@@ -7494,7 +7504,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05items\x18Z \x01(\bR\x05items\x12\x18\n" +
 	"\aisolate\x18[ \x01(\bR\aisolate\x12\x1a\n" +
 	"\bsequence\x18\\ \x01(\x04R\bsequence\x12.\n" +
-	"\x13reports_lost_leases\x18] \x01(\bR\x11reportsLostLeases\x1a9\n" +
+	"\x13reports_lost_leases\x18] \x01(\bR\x11reportsLostLeases\x12\x18\n" +
+	"\asignals\x18^ \x01(\tR\asignals\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
@@ -7864,7 +7875,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x8dD\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xe6D\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -7894,6 +7905,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x11AnnounceWorkflows\x12$.fanfold.v1.AnnounceWorkflowsRequest\x1a%.fanfold.v1.AnnounceWorkflowsResponse\x12T\n" +
 	"\rListWorkflows\x12 .fanfold.v1.ListWorkflowsRequest\x1a!.fanfold.v1.ListWorkflowsResponse\x12N\n" +
 	"\vGetWorkflow\x12\x1e.fanfold.v1.GetWorkflowRequest\x1a\x1f.fanfold.v1.GetWorkflowResponse\x12W\n" +
+	"\x0eDescribeSignal\x12!.fanfold.v1.DescribeSignalRequest\x1a\".fanfold.v1.DescribeSignalResponse\x12W\n" +
 	"\x0eDeleteWorkflow\x12!.fanfold.v1.DeleteWorkflowRequest\x1a\".fanfold.v1.DeleteWorkflowResponse\x12Q\n" +
 	"\fListVersions\x12\x1f.fanfold.v1.ListVersionsRequest\x1a .fanfold.v1.ListVersionsResponse\x12?\n" +
 	"\x06SetMap\x12\x19.fanfold.v1.SetMapRequest\x1a\x1a.fanfold.v1.SetMapResponse\x12K\n" +
@@ -8128,156 +8140,158 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*AnnounceWorkflowsRequest)(nil),   // 117: fanfold.v1.AnnounceWorkflowsRequest
 	(*ListWorkflowsRequest)(nil),       // 118: fanfold.v1.ListWorkflowsRequest
 	(*GetWorkflowRequest)(nil),         // 119: fanfold.v1.GetWorkflowRequest
-	(*DeleteWorkflowRequest)(nil),      // 120: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 121: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 122: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 123: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 124: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 125: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 126: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 127: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 128: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 129: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 130: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 131: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 132: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 133: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 134: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 135: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 136: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 137: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 138: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 139: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 140: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 141: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 142: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 143: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 144: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 145: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 146: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 147: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 148: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 149: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 150: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 151: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 152: fanfold.v1.ListRedrivesRequest
-	(*StartBulkRequest)(nil),           // 153: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 154: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 155: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 156: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 157: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 158: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 159: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 160: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 161: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 162: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 163: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 164: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 165: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 166: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 167: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 168: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 169: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 170: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 171: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 172: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 173: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 174: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 175: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 176: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 177: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 178: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 179: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 180: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 181: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 182: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 183: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 184: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 185: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 186: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 187: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 188: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 189: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 190: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 191: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 192: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 193: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 194: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 195: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 196: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 197: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 198: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 199: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 200: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 201: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 202: fanfold.v1.GetWorkflowResponse
-	(*DeleteWorkflowResponse)(nil),     // 203: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 204: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 205: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 206: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 207: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 208: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 209: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 210: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 211: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 212: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 213: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 214: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 215: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 216: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 217: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 218: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 219: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 220: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 221: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 222: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 223: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 224: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 225: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 226: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 227: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 228: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 229: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 230: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 231: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 232: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 233: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 234: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 235: fanfold.v1.ListRedrivesResponse
-	(*StartBulkResponse)(nil),          // 236: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 237: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 238: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 239: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 240: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 241: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 242: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 243: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 244: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 245: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 246: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 247: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 248: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 249: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 250: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 251: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 252: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 253: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 254: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 255: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 256: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 257: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 258: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 259: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 260: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 261: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 262: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 263: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 264: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 265: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 266: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 267: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 268: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 269: fanfold.v1.PurgeRepliesResponse
+	(*DescribeSignalRequest)(nil),      // 120: fanfold.v1.DescribeSignalRequest
+	(*DeleteWorkflowRequest)(nil),      // 121: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 122: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 123: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 124: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 125: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 126: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 127: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 128: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 129: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 130: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 131: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 132: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 133: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 134: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 135: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 136: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 137: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 138: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 139: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 140: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 141: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 142: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 143: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 144: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 145: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 146: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 147: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 148: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 149: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 150: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 151: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 152: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 153: fanfold.v1.ListRedrivesRequest
+	(*StartBulkRequest)(nil),           // 154: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 155: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 156: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 157: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 158: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 159: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 160: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 161: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 162: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 163: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 164: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 165: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 166: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 167: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 168: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 169: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 170: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 171: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 172: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 173: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 174: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 175: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 176: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 177: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 178: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 179: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 180: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 181: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 182: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 183: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 184: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 185: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 186: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 187: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 188: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 189: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 190: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 191: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 192: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 193: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 194: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 195: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 196: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 197: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 198: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 199: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 200: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 201: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 202: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 203: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 204: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 205: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 206: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 207: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 208: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 209: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 210: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 211: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 212: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 213: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 214: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 215: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 216: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 217: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 218: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 219: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 220: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 221: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 222: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 223: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 224: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 225: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 226: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 227: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 228: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 229: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 230: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 231: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 232: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 233: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 234: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 235: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 236: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 237: fanfold.v1.ListRedrivesResponse
+	(*StartBulkResponse)(nil),          // 238: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 239: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 240: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 241: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 242: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 243: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 244: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 245: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 246: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 247: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 248: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 249: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 250: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 251: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 252: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 253: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 254: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 255: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 256: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 257: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 258: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 259: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 260: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 261: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 262: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 263: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 264: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 265: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 266: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 267: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 268: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 269: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 270: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 271: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	86,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -8408,204 +8422,206 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	117, // 125: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
 	118, // 126: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
 	119, // 127: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	120, // 128: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	121, // 129: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	122, // 130: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	123, // 131: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 132: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	124, // 133: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 134: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 135: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 136: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 137: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 138: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 139: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 140: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	53,  // 141: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	56,  // 142: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	58,  // 143: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	69,  // 144: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	71,  // 145: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	73,  // 146: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	75,  // 147: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	77,  // 148: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	79,  // 149: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	125, // 150: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	126, // 151: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	127, // 152: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	128, // 153: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	129, // 154: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	130, // 155: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	131, // 156: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	132, // 157: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	133, // 158: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	134, // 159: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	135, // 160: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	136, // 161: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	137, // 162: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	138, // 163: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	139, // 164: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	140, // 165: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	141, // 166: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	142, // 167: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	143, // 168: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	144, // 169: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	145, // 170: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	146, // 171: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	147, // 172: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	148, // 173: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	149, // 174: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	150, // 175: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	151, // 176: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	152, // 177: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	153, // 178: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	154, // 179: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	155, // 180: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	156, // 181: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	157, // 182: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	158, // 183: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	159, // 184: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	160, // 185: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	161, // 186: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	162, // 187: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	163, // 188: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	164, // 189: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	165, // 190: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	166, // 191: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	167, // 192: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	168, // 193: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	169, // 194: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	170, // 195: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	171, // 196: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	172, // 197: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	173, // 198: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	174, // 199: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	175, // 200: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	176, // 201: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	177, // 202: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	178, // 203: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	179, // 204: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	180, // 205: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	181, // 206: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	182, // 207: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	183, // 208: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	184, // 209: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	185, // 210: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	186, // 211: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	187, // 212: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 213: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 214: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 215: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 216: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 217: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	17,  // 218: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	188, // 219: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	189, // 220: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	190, // 221: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	191, // 222: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	19,  // 223: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 224: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 225: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 226: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	192, // 227: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 228: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	193, // 229: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	194, // 230: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	195, // 231: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	196, // 232: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	197, // 233: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	198, // 234: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	199, // 235: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	200, // 236: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	201, // 237: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	202, // 238: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	203, // 239: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	204, // 240: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	205, // 241: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	206, // 242: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 243: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	207, // 244: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 245: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 246: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 247: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 248: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 249: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 250: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 251: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	54,  // 252: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	57,  // 253: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	61,  // 254: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	70,  // 255: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	72,  // 256: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	74,  // 257: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	76,  // 258: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	78,  // 259: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	80,  // 260: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	208, // 261: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	209, // 262: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	210, // 263: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	211, // 264: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	212, // 265: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	213, // 266: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	214, // 267: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	215, // 268: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	216, // 269: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	217, // 270: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	218, // 271: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	219, // 272: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	220, // 273: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	221, // 274: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	222, // 275: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	223, // 276: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	224, // 277: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	225, // 278: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	226, // 279: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	227, // 280: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	228, // 281: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	229, // 282: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	230, // 283: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	231, // 284: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	232, // 285: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	233, // 286: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	234, // 287: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	235, // 288: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	236, // 289: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	237, // 290: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	238, // 291: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	239, // 292: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	240, // 293: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	241, // 294: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	242, // 295: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	243, // 296: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	244, // 297: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	245, // 298: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	246, // 299: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	247, // 300: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	248, // 301: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	249, // 302: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	250, // 303: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	251, // 304: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	252, // 305: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	253, // 306: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	254, // 307: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	255, // 308: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	256, // 309: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	95,  // 310: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	257, // 311: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	258, // 312: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	259, // 313: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	260, // 314: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	261, // 315: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	262, // 316: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	263, // 317: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	264, // 318: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	265, // 319: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	266, // 320: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	267, // 321: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	268, // 322: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	269, // 323: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	213, // [213:324] is the sub-list for method output_type
-	102, // [102:213] is the sub-list for method input_type
+	120, // 128: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
+	121, // 129: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	122, // 130: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	123, // 131: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	124, // 132: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 133: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	125, // 134: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 135: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 136: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 137: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 138: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 139: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 140: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 141: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	53,  // 142: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	56,  // 143: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	58,  // 144: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	69,  // 145: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	71,  // 146: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	73,  // 147: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	75,  // 148: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	77,  // 149: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	79,  // 150: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	126, // 151: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	127, // 152: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	128, // 153: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	129, // 154: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	130, // 155: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	131, // 156: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	132, // 157: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	133, // 158: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	134, // 159: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	135, // 160: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	136, // 161: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	137, // 162: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	138, // 163: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	139, // 164: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	140, // 165: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	141, // 166: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	142, // 167: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	143, // 168: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	144, // 169: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	145, // 170: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	146, // 171: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	147, // 172: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	148, // 173: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	149, // 174: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	150, // 175: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	151, // 176: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	152, // 177: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	153, // 178: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	154, // 179: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	155, // 180: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	156, // 181: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	157, // 182: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	158, // 183: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	159, // 184: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	160, // 185: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	161, // 186: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	162, // 187: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	163, // 188: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	164, // 189: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	165, // 190: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	166, // 191: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	167, // 192: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	168, // 193: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	169, // 194: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	170, // 195: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	171, // 196: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	172, // 197: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	173, // 198: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	174, // 199: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	175, // 200: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	176, // 201: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	177, // 202: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	178, // 203: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	179, // 204: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	180, // 205: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	181, // 206: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	182, // 207: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	183, // 208: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	184, // 209: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	185, // 210: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	186, // 211: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	187, // 212: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	188, // 213: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 214: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 215: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 216: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 217: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 218: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	17,  // 219: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	189, // 220: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	190, // 221: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	191, // 222: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	192, // 223: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	19,  // 224: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 225: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 226: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 227: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	193, // 228: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 229: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	194, // 230: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	195, // 231: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	196, // 232: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	197, // 233: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	198, // 234: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	199, // 235: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	200, // 236: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	201, // 237: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	202, // 238: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	203, // 239: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	204, // 240: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	205, // 241: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	206, // 242: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	207, // 243: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	208, // 244: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 245: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	209, // 246: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 247: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 248: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 249: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 250: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 251: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 252: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 253: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	54,  // 254: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	57,  // 255: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	61,  // 256: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	70,  // 257: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	72,  // 258: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	74,  // 259: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	76,  // 260: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	78,  // 261: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	80,  // 262: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	210, // 263: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	211, // 264: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	212, // 265: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	213, // 266: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	214, // 267: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	215, // 268: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	216, // 269: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	217, // 270: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	218, // 271: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	219, // 272: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	220, // 273: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	221, // 274: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	222, // 275: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	223, // 276: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	224, // 277: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	225, // 278: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	226, // 279: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	227, // 280: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	228, // 281: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	229, // 282: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	230, // 283: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	231, // 284: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	232, // 285: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	233, // 286: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	234, // 287: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	235, // 288: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	236, // 289: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	237, // 290: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	238, // 291: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	239, // 292: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	240, // 293: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	241, // 294: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	242, // 295: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	243, // 296: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	244, // 297: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	245, // 298: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	246, // 299: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	247, // 300: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	248, // 301: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	249, // 302: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	250, // 303: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	251, // 304: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	252, // 305: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	253, // 306: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	254, // 307: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	255, // 308: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	256, // 309: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	257, // 310: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	258, // 311: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	95,  // 312: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	259, // 313: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	260, // 314: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	261, // 315: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	262, // 316: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	263, // 317: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	264, // 318: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	265, // 319: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	266, // 320: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	267, // 321: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	268, // 322: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	269, // 323: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	270, // 324: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	271, // 325: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	214, // [214:326] is the sub-list for method output_type
+	102, // [102:214] is the sub-list for method input_type
 	102, // [102:102] is the sub-list for extension type_name
 	102, // [102:102] is the sub-list for extension extendee
 	0,   // [0:102] is the sub-list for field type_name

@@ -830,6 +830,15 @@ func (m *Hello) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Signals) > 0 {
+		i -= len(m.Signals)
+		copy(dAtA[i:], m.Signals)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Signals)))
+		i--
+		dAtA[i] = 0x5
+		i--
+		dAtA[i] = 0xf2
+	}
 	if m.ReportsLostLeases {
 		i--
 		if m.ReportsLostLeases {
@@ -2782,6 +2791,10 @@ func (m *Hello) SizeVT() (n int) {
 	}
 	if m.ReportsLostLeases {
 		n += 3
+	}
+	l = len(m.Signals)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -5791,6 +5804,38 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.ReportsLostLeases = bool(v != 0)
+		case 94:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Signals", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Signals = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9777,6 +9822,9 @@ func (m *Hello) ValidUTF8() bool {
 		}
 	}
 	if !utf8.ValidString(m.GetVersion()) {
+		return false
+	}
+	if !utf8.ValidString(m.GetSignals()) {
 		return false
 	}
 	return true

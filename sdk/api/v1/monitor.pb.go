@@ -256,7 +256,7 @@ type CountJobsRequest struct {
 	Partition     string                 `protobuf:"bytes,6,opt,name=partition,proto3" json:"partition,omitempty"`
 	Time          *JobTime               `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
 	WithErrors    bool                   `protobuf:"varint,8,opt,name=with_errors,json=withErrors,proto3" json:"with_errors,omitempty"`
-	GroupBy       string                 `protobuf:"bytes,9,opt,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"` // "", QUEUE, TASK or PARTITION
+	GroupBy       string                 `protobuf:"bytes,9,opt,name=group_by,json=groupBy,proto3" json:"group_by,omitempty"` // "", QUEUE, TASK, PARTITION or WORKFLOW
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

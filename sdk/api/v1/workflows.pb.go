@@ -516,6 +516,118 @@ func (x *DeleteWorkflowResponse) GetIndex() uint64 {
 	return 0
 }
 
+type DescribeSignalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Tasks         []string               `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"`     // ask the workers that run any of these; at most 100
+	Version       string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"` // ask only the workers of this version
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeSignalRequest) Reset() {
+	*x = DescribeSignalRequest{}
+	mi := &file_v1_workflows_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeSignalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeSignalRequest) ProtoMessage() {}
+
+func (x *DescribeSignalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_workflows_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeSignalRequest.ProtoReflect.Descriptor instead.
+func (*DescribeSignalRequest) Descriptor() ([]byte, []int) {
+	return file_v1_workflows_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DescribeSignalRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DescribeSignalRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DescribeSignalRequest) GetTasks() []string {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *DescribeSignalRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+type DescribeSignalResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Example       string                 `protobuf:"bytes,1,opt,name=example,proto3" json:"example,omitempty"` // JSON; empty if no such worker declares the signal, or they disagree
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeSignalResponse) Reset() {
+	*x = DescribeSignalResponse{}
+	mi := &file_v1_workflows_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeSignalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeSignalResponse) ProtoMessage() {}
+
+func (x *DescribeSignalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_workflows_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeSignalResponse.ProtoReflect.Descriptor instead.
+func (*DescribeSignalResponse) Descriptor() ([]byte, []int) {
+	return file_v1_workflows_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DescribeSignalResponse) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 var File_v1_workflows_proto protoreflect.FileDescriptor
 
 const file_v1_workflows_proto_rawDesc = "" +
@@ -551,7 +663,14 @@ const file_v1_workflows_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\".\n" +
 	"\x16DeleteWorkflowResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05indexB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x05index\x18\x01 \x01(\x04R\x05index\"y\n" +
+	"\x15DescribeSignalRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05tasks\x18\x03 \x03(\tR\x05tasks\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"2\n" +
+	"\x16DescribeSignalResponse\x12\x18\n" +
+	"\aexample\x18\x01 \x01(\tR\aexampleB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_workflows_proto_rawDescOnce sync.Once
@@ -565,7 +684,7 @@ func file_v1_workflows_proto_rawDescGZIP() []byte {
 	return file_v1_workflows_proto_rawDescData
 }
 
-var file_v1_workflows_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_v1_workflows_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_v1_workflows_proto_goTypes = []any{
 	(*Workflow)(nil),                  // 0: fanfold.v1.Workflow
 	(*AnnounceWorkflowsRequest)(nil),  // 1: fanfold.v1.AnnounceWorkflowsRequest
@@ -576,15 +695,17 @@ var file_v1_workflows_proto_goTypes = []any{
 	(*GetWorkflowResponse)(nil),       // 6: fanfold.v1.GetWorkflowResponse
 	(*DeleteWorkflowRequest)(nil),     // 7: fanfold.v1.DeleteWorkflowRequest
 	(*DeleteWorkflowResponse)(nil),    // 8: fanfold.v1.DeleteWorkflowResponse
-	(*JobOptions)(nil),                // 9: fanfold.v1.JobOptions
-	(Consistency)(0),                  // 10: fanfold.v1.Consistency
+	(*DescribeSignalRequest)(nil),     // 9: fanfold.v1.DescribeSignalRequest
+	(*DescribeSignalResponse)(nil),    // 10: fanfold.v1.DescribeSignalResponse
+	(*JobOptions)(nil),                // 11: fanfold.v1.JobOptions
+	(Consistency)(0),                  // 12: fanfold.v1.Consistency
 }
 var file_v1_workflows_proto_depIdxs = []int32{
-	9,  // 0: fanfold.v1.Workflow.options:type_name -> fanfold.v1.JobOptions
+	11, // 0: fanfold.v1.Workflow.options:type_name -> fanfold.v1.JobOptions
 	0,  // 1: fanfold.v1.AnnounceWorkflowsRequest.workflows:type_name -> fanfold.v1.Workflow
-	10, // 2: fanfold.v1.ListWorkflowsRequest.consistency:type_name -> fanfold.v1.Consistency
+	12, // 2: fanfold.v1.ListWorkflowsRequest.consistency:type_name -> fanfold.v1.Consistency
 	0,  // 3: fanfold.v1.ListWorkflowsResponse.workflows:type_name -> fanfold.v1.Workflow
-	10, // 4: fanfold.v1.GetWorkflowRequest.consistency:type_name -> fanfold.v1.Consistency
+	12, // 4: fanfold.v1.GetWorkflowRequest.consistency:type_name -> fanfold.v1.Consistency
 	0,  // 5: fanfold.v1.GetWorkflowResponse.workflow:type_name -> fanfold.v1.Workflow
 	6,  // [6:6] is the sub-list for method output_type
 	6,  // [6:6] is the sub-list for method input_type
@@ -605,7 +726,7 @@ func file_v1_workflows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_workflows_proto_rawDesc), len(file_v1_workflows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

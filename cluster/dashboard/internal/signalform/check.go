@@ -1,9 +1,11 @@
 package signalform
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -12,8 +14,9 @@ import (
 const maxDifferences = 6
 
 // Check returns an error if a value does not have exactly the fields of an example. A job ignores a
-// misspelled field, and takes the missing one for its zero value, which usually means "no". An
-// example that is no object, or an empty one, accepts everything.
+// misspelled field, and takes the missing one for its zero value, which usually means "no". A value
+// of another kind, such as a string for a boolean, would fail the job. null in the example accepts
+// everything, and an empty object any object.
 func Check(example string, value []byte) error {
 	all := differences("", decode([]byte(example)), decode(value))
 	if len(all) == 0 {
@@ -23,6 +26,17 @@ func Check(example string, value []byte) error {
 }
 
 func differences(prefix string, example, value any) (all []string) {
+	if example != nil && reflect.TypeOf(example) != reflect.TypeOf(value) {
+		name := cmp.Or(strings.TrimSuffix(prefix, "."), "the value")
+		return []string{fmt.Sprintf("%.80s must be like %.200s", name, encode(example))}
+	}
+	if list, _ := example.([]any); len(list) > 0 {
+		for i, element := range value.([]any) {
+			if all = differences(fmt.Sprint(prefix, i, "."), list[0], element); all != nil {
+				return all
+			}
+		}
+	}
 	want, _ := example.(map[string]any)
 	if len(want) == 0 {
 		return nil

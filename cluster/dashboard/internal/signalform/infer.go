@@ -1,7 +1,7 @@
 // Package signalform supplies the forms that send a signal with a value to start from, and checks
 // what a user has made of it.
 //
-// The cluster does not store a signal's type. A job's graph shows the part that matters, though:
+// Go workers declare the types of their signals. Without such a worker, a job's graph still shows
 // the fields that its conditions test, and the tasks that receive the value.
 package signalform
 
@@ -19,16 +19,18 @@ const (
 	maxDepth   = 32 // of the fields in an example
 )
 
-// Form holds the initial texts of the forms. They are empty if the graph reveals nothing.
+// Form holds the initial texts of the forms. They are empty if nothing is known.
 type Form struct {
 	Example string // indented JSON, with zero values
 	Answers string // for an approval link: one LABEL=JSON on each line
+	Partial bool   // the type is unknown, so fields may be missing
 }
 
-// Infer returns the form for a signal of a graph. inputOf returns an example of a task's input as
-// JSON, or "". It is called only for tasks that receive the signal's value.
-func Infer(g *dag.Graph, signal string, inputOf func(task string) string) Form {
-	in := &inference{waits: map[string]bool{}}
+// Infer returns the form for a signal of a graph. declared is an example of the signal's type, and
+// inputOf returns one of a task's input; both are JSON, or "" if unknown. inputOf is called only for
+// tasks that receive the signal's value.
+func Infer(g *dag.Graph, signal, declared string, inputOf func(task string) string) Form {
+	in := &inference{waits: map[string]bool{}, received: map[string]any{"value": decode([]byte(declared))}}
 	for _, s := range g.Steps {
 		in.waits[s.Name] = s.Kind == dag.StepSignal && s.Task == signal
 	}
@@ -53,7 +55,7 @@ func Infer(g *dag.Graph, signal string, inputOf func(task string) string) Form {
 		return Form{}
 	}
 	example, _ := json.MarshalIndent(value, "", "  ") // it consists of decoded JSON
-	return Form{Example: string(example), Answers: in.answers()}
+	return Form{Example: string(example), Answers: in.answers(), Partial: declared == ""}
 }
 
 type inference struct {
@@ -103,6 +105,9 @@ func (in *inference) addCondition(c dag.Condition) {
 // answers offers one answer for each branch if a single field decides. Otherwise only the user
 // knows which combinations make sense.
 func (in *inference) answers() string {
+	if _, ok := member(in.received, "value").(bool); ok {
+		return "Yes=true\nNo=false"
+	}
 	if in.several || len(in.cases) == 0 {
 		return "Answer=" + encode(member(in.received, "value"))
 	}
@@ -111,10 +116,19 @@ func (in *inference) answers() string {
 		return label + "=" + encode(member(received, "value"))
 	}
 	if _, ok := in.cases[0].(bool); ok {
-		return answer("Yes", true) + "\n" + answer("No", false)
+		field := strings.ReplaceAll(in.tested[len(in.tested)-1], "=", " ")
+		if strings.EqualFold(field, "yes") {
+			return answer("Yes", true) + "\n" + answer("No", false)
+		}
+		// A bare "Yes" would mean the opposite for a field such as "rejected".
+		return answer(field, true) + "\n" + answer("not "+field, false)
 	}
 	var lines []string
-	for _, value := range in.cases {
+	cases := in.cases
+	if zero := zeroOf(cases[0]); len(cases) < maxAnswers && !slices.Contains(cases, zero) {
+		cases = append(cases, zero) // it leads to the branch for all other values
+	}
+	for _, value := range cases {
 		label := strings.ReplaceAll(strings.Trim(encode(value), `"`), "=", " ")
 		if strings.TrimSpace(label) == "" {
 			label = "None"

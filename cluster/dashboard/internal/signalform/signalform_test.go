@@ -35,7 +35,7 @@ func TestInfer_FindsWhatTheGraphReads(t *testing.T) {
 		},
 		"quoted": {
 			build:   branch(func(r *received) *bool { return &r.Value.Urgent }),
-			example: `{"urgent":"false"}`, answers: `Yes={"urgent":"true"} No={"urgent":"false"}`,
+			example: `{"urgent":"false"}`, answers: `urgent={"urgent":"true"} not urgent={"urgent":"false"}`,
 		},
 		"timeout": {build: branch(func(r *received) *bool { return &r.TimedOut })},
 		"switch": {
@@ -43,7 +43,7 @@ func TestInfer_FindsWhatTheGraphReads(t *testing.T) {
 				plan := sdk.Pick(r, func(r *received) *string { return &r.Value.Plan })
 				return sdk.Switch(plan, sdk.Const(r, 1), skip, sdk.On("pro", pay))
 			},
-			example: `{"plan":""}`, answers: `pro={"plan":"pro"}`,
+			example: `{"plan":""}`, answers: `pro={"plan":"pro"} None={"plan":""}`,
 		},
 		"task": {
 			build:   func(r ref) sdk.Ref[int] { return sdk.Then(r, sdk.Declare[received, int]("record")) },
@@ -61,7 +61,7 @@ func TestInfer_FindsWhatTheGraphReads(t *testing.T) {
 			}
 			return `{"value":{"yes":false,"plan":""},"by":""}`
 		}
-		form := Infer(graph, "decided", inputOf)
+		form := Infer(graph, "decided", "", inputOf)
 		example := strings.Join(strings.Fields(form.Example), "")
 		if example != c.example || strings.ReplaceAll(form.Answers, "\n", " ") != c.answers {
 			t.Errorf("%s: got %+v, want %s and %s", name, form, c.example, c.answers)
@@ -72,7 +72,7 @@ func TestInfer_FindsWhatTheGraphReads(t *testing.T) {
 				t.Errorf("%s: the cluster would reject %s: %v", name, line, err)
 			}
 		}
-		if other := Infer(graph, "other", inputOf); other != (Form{}) {
+		if other := Infer(graph, "other", "", inputOf); other != (Form{}) {
 			t.Errorf("%s: another signal has the form %+v", name, other)
 		}
 	}
@@ -83,7 +83,10 @@ func TestCheck_NamesTheFieldsThatDiffer(t *testing.T) {
 		{example: `{"yes":false}`, value: `{"yes":true}`, want: "<nil>"},
 		{example: `{"tags":{}}`, value: `{"tags":{"any":1}}`, want: "<nil>"},
 		{example: "", value: `{"any":1}`, want: "<nil>"},
-		{example: `{"yes":false}`, value: `true`, want: `the field "yes" is missing`},
+		{example: `{"yes":false}`, value: `true`, want: `the value must be like {"yes":false}`},
+		{example: `{"yes":false}`, value: `{"yes":"true"}`, want: `yes must be like false`},
+		{example: `{"yes":false}`, value: `{"yes":null}`, want: `yes must be like false`},
+		{example: `[{"n":0}]`, value: `[{"n":1},{}]`, want: `the field "1.n" is missing`},
 		{
 			example: `{"vote":{"yes":false}}`, value: `{"vote":{"yse":true}}`,
 			want: `the field "vote.yes" is missing; the job is not known to read "vote.yse"`,

@@ -92,6 +92,8 @@ const (
 	FanfoldListWorkflowsProcedure = "/fanfold.v1.Fanfold/ListWorkflows"
 	// FanfoldGetWorkflowProcedure is the fully-qualified name of the Fanfold's GetWorkflow RPC.
 	FanfoldGetWorkflowProcedure = "/fanfold.v1.Fanfold/GetWorkflow"
+	// FanfoldDescribeSignalProcedure is the fully-qualified name of the Fanfold's DescribeSignal RPC.
+	FanfoldDescribeSignalProcedure = "/fanfold.v1.Fanfold/DescribeSignal"
 	// FanfoldDeleteWorkflowProcedure is the fully-qualified name of the Fanfold's DeleteWorkflow RPC.
 	FanfoldDeleteWorkflowProcedure = "/fanfold.v1.Fanfold/DeleteWorkflow"
 	// FanfoldListVersionsProcedure is the fully-qualified name of the Fanfold's ListVersions RPC.
@@ -328,6 +330,8 @@ type FanfoldClient interface {
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
 	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
 	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	// DescribeSignal returns an example of a signal's value, as the connected workers declare it.
+	DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error)
 	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
 	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
@@ -662,6 +666,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldGetWorkflowProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
+			connect.WithClientOptions(opts...),
+		),
+		describeSignal: connect.NewClient[v1.DescribeSignalRequest, v1.DescribeSignalResponse](
+			httpClient,
+			baseURL+FanfoldDescribeSignalProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("DescribeSignal")),
 			connect.WithClientOptions(opts...),
 		),
 		deleteWorkflow: connect.NewClient[v1.DeleteWorkflowRequest, v1.DeleteWorkflowResponse](
@@ -1205,6 +1215,7 @@ type fanfoldClient struct {
 	announceWorkflows  *connect.Client[v1.AnnounceWorkflowsRequest, v1.AnnounceWorkflowsResponse]
 	listWorkflows      *connect.Client[v1.ListWorkflowsRequest, v1.ListWorkflowsResponse]
 	getWorkflow        *connect.Client[v1.GetWorkflowRequest, v1.GetWorkflowResponse]
+	describeSignal     *connect.Client[v1.DescribeSignalRequest, v1.DescribeSignalResponse]
 	deleteWorkflow     *connect.Client[v1.DeleteWorkflowRequest, v1.DeleteWorkflowResponse]
 	listVersions       *connect.Client[v1.ListVersionsRequest, v1.ListVersionsResponse]
 	setMap             *connect.Client[v1.SetMapRequest, v1.SetMapResponse]
@@ -1420,6 +1431,11 @@ func (c *fanfoldClient) ListWorkflows(ctx context.Context, req *connect.Request[
 // GetWorkflow calls fanfold.v1.Fanfold.GetWorkflow.
 func (c *fanfoldClient) GetWorkflow(ctx context.Context, req *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
 	return c.getWorkflow.CallUnary(ctx, req)
+}
+
+// DescribeSignal calls fanfold.v1.Fanfold.DescribeSignal.
+func (c *fanfoldClient) DescribeSignal(ctx context.Context, req *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error) {
+	return c.describeSignal.CallUnary(ctx, req)
 }
 
 // DeleteWorkflow calls fanfold.v1.Fanfold.DeleteWorkflow.
@@ -1908,6 +1924,8 @@ type FanfoldHandler interface {
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
 	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
 	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	// DescribeSignal returns an example of a signal's value, as the connected workers declare it.
+	DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error)
 	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
 	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
@@ -2238,6 +2256,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldGetWorkflowProcedure,
 		svc.GetWorkflow,
 		connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldDescribeSignalHandler := connect.NewUnaryHandler(
+		FanfoldDescribeSignalProcedure,
+		svc.DescribeSignal,
+		connect.WithSchema(fanfoldMethods.ByName("DescribeSignal")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldDeleteWorkflowHandler := connect.NewUnaryHandler(
@@ -2804,6 +2828,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListWorkflowsHandler.ServeHTTP(w, r)
 		case FanfoldGetWorkflowProcedure:
 			fanfoldGetWorkflowHandler.ServeHTTP(w, r)
+		case FanfoldDescribeSignalProcedure:
+			fanfoldDescribeSignalHandler.ServeHTTP(w, r)
 		case FanfoldDeleteWorkflowProcedure:
 			fanfoldDeleteWorkflowHandler.ServeHTTP(w, r)
 		case FanfoldListVersionsProcedure:
@@ -3085,6 +3111,10 @@ func (UnimplementedFanfoldHandler) ListWorkflows(context.Context, *connect.Reque
 
 func (UnimplementedFanfoldHandler) GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetWorkflow is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DescribeSignal is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error) {
