@@ -125,7 +125,6 @@ func scriptParams(dir string) testscript.Params {
 			"code":    scriptCode,
 			"node":    scriptNode,
 			"join":    scriptJoin,
-			"stop":    scriptStop,
 			"save":    scriptSave,
 			"words":   scriptWords,
 			"edits":   scriptEdits,
@@ -136,6 +135,7 @@ func scriptParams(dir string) testscript.Params {
 			"receiver":   scriptReceiver,
 			"post":       scriptPost,
 			"eventually": scriptEventually,
+			"shutdown":   scriptShutdown,
 
 			"utf16":  scriptSaved(asUTF16),
 			"crlf":   scriptSaved(asCRLF),

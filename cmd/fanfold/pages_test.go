@@ -266,7 +266,16 @@ func scriptCrash(ts *testscript.TestScript, neg bool, args []string) {
 
 // curl -H HEADER ADDRESS -d BODY: posts to the node of the script, whatever port the page names.
 func scriptCurl(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 5 || args[0] != "-H" || args[3] != "-d" {
+	if neg {
+		ts.Fatalf("curl cannot be negated")
+	}
+	_, err := io.WriteString(ts.Stdout(), curl(ts, args))
+	ts.Check(err)
+}
+
+// curl returns the output of that command.
+func curl(ts *testscript.TestScript, args []string) string {
+	if len(args) != 5 || args[0] != "-H" || args[3] != "-d" {
 		ts.Fatalf("usage: curl -H HEADER ADDRESS -d BODY")
 	}
 	_, contentType, _ := strings.Cut(args[1], ": ")
@@ -280,8 +289,7 @@ func scriptCurl(ts *testscript.TestScript, neg bool, args []string) {
 	if res.StatusCode != http.StatusOK || strings.Contains(string(body), `"error"`) {
 		ts.Fatalf("answered %d: %s", res.StatusCode, body)
 	}
-	_, err = ts.Stdout().Write(body)
-	ts.Check(err)
+	return string(body)
 }
 
 // shows PATTERN: the last command printed a matching line, on stdout or stderr.

@@ -113,8 +113,9 @@ type scriptedNode struct {
 	done    chan struct{}
 }
 
-// stop: asks the node that the command node started to stop, and waits.
-func scriptStop(ts *testscript.TestScript, neg bool, args []string) {
+// shutdown: asks the node that the command node started to stop, and waits. It must not be named
+// stop: testscript's own commands take precedence, and that one ends the script as passed.
+func scriptShutdown(ts *testscript.TestScript, neg bool, args []string) {
 	node := ts.Value("node").(*scriptedNode)
 	ts.Check(node.process.Signal(os.Interrupt))
 	<-node.done
