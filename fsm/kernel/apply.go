@@ -91,6 +91,10 @@ func (m *Machine) applyEntry(e txn.LogEntry) *txn.Result {
 		m.Tx.DropTimer(txn.ParseTimer(key))
 	}
 	m.Tx.HashRequest = hashRequest(decoded)
+	m.idleEntries++
+	if len(decoded.Commands) > 0 {
+		m.idleEntries = 0
+	}
 	return m.apply(e, decoded)
 }
 

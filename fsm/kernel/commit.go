@@ -58,11 +58,21 @@ func (m *Machine) begin() {
 // commit writes the buffered changes and the applied index.
 func (m *Machine) commit() {
 	record.Must(m.beginCommit().Finish())
-	if m.Opts.CheckInvariants {
+	if m.isCheckDue() {
 		if err := m.checkInvariants(); err != nil {
 			panic(fmt.Sprintf("fsm: after index %d: %v", m.State.Index, err))
 		}
 	}
+}
+
+// maxCheckedIdleEntries is how many entries without a command are checked in a row under virtual time.
+const maxCheckedIdleEntries = 32
+
+// isCheckDue reports whether to check the invariants. A virtual year can have an entry for each hour,
+// in which a finished child job finds that its parent still needs it, and checking them all takes a
+// minute. The check after the next command covers what they have done.
+func (m *Machine) isCheckDue() bool {
+	return m.Opts.CheckInvariants && (!m.Opts.Still || m.idleEntries <= maxCheckedIdleEntries)
 }
 
 // beginCommit ends the transaction and makes its changes visible to readers. The caller must finish
@@ -128,7 +138,7 @@ func (s *namespaceActivity) observe(jobs []*job.Job) {
 func (m *Machine) endApply() {
 	full := m.bufferFull(1) || worthEarlyCommit(m.Tx, &m.activity)
 	switch {
-	case m.Opts.CheckInvariants || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:
+	case m.isCheckDue() || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:
 		m.commit()
 		return
 	case full:

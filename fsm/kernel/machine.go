@@ -34,7 +34,8 @@ type Machine struct {
 	applying    applyLock         // guards Env and the fields down to featureTx
 	broken      error             // the first fault, after which the process must stop
 
-	batchScale int // multiplies batchChanges and batchBytes for the open transaction
+	batchScale  int // multiplies batchChanges and batchBytes for the open transaction
+	idleEntries int // consecutive entries without a command; see isCheckDue
 
 	features  features
 	featureTx *Tx // wraps Env.Tx for the features

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -51,6 +52,28 @@ func TestCluster_DaysCostNothing(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A finished child causes a log entry every hour. Allocations stand in for the cost of those entries,
+// which a check of the invariants after each would multiply.
+func TestCluster_DaysAfterACallCostLittle(t *testing.T) {
+	const hours = 30 * 24
+	trial := durable.Define("trial", func(ctx context.Context, n int) (int, error) {
+		n, err := durable.Call(ctx, slowSquare, n)
+		durable.Sleep(ctx, 3*hours*time.Hour)
+		return n, err
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		c.StartWorker(sdk.WorkerConfig{}, trial, slowSquare)
+		job := must(trial.Submit(t.Context(), c.Client(), 3))(t)
+		if n := testing.AllocsPerRun(1, func() { time.Sleep(hours * time.Hour) }) / hours; n > 200 {
+			t.Errorf("%.0f allocations an hour, where 100 are normal", n)
+		}
+		if got := must(job.Await(t.Context()))(t); got != 9 {
+			t.Errorf("got %d", got)
+		}
+	})
 }
 
 // A stream without a token ends on time, although it has not polled for tokens for a day.

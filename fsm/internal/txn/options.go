@@ -26,6 +26,7 @@ type Options struct {
 	// for tests under virtual time.
 	Still bool
 	// CheckInvariants reads the whole state after each Apply and panics if it is inconsistent.
+	// With Still, it skips most of a long run of entries that have no command.
 	CheckInvariants bool
 	// OnFatal ends the process when the store cannot continue. The default panics.
 	OnFatal func(code int, reason string)

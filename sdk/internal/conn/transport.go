@@ -167,7 +167,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return t.duplex(r, t.submits, false) // each request has its own timeout
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure),
 		// HTTP/2's pings cannot be suspended, and a test may watch a job for months of virtual time.
-		is(apiv1connect.FanfoldWatchJobProcedure) && t.stability.Stable() != nil:
+		is(apiv1connect.FanfoldWatchJobProcedure) && t.stability.Simulated():
 		return t.duplex(r, t.streams, r.Header.Get(wire.KeepAliveHeader) == "")
 	}
 	if p, known := t.route.pathTo(r.URL.Host); !known || p.proxied {
