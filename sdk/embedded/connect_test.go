@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
@@ -214,5 +215,22 @@ func TestConnect_NeedsBothTheSettingAndAnAddress(t *testing.T) {
 	n := openWith(t, t.TempDir(), Config{Logger: quiet.Logger, Client: sdk.FromEnv()})
 	if _, err := task.Submit(t.Context(), n.Client(), 1); err != nil {
 		t.Errorf("without Connect: %v", err)
+	}
+}
+
+func TestDashboard_CookiesAreSecureBehindALoadBalancerWithTLS(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.SetCookie(w, &http.Cookie{Name: "fanfold_token", Value: "secret"})
+	}))
+	defer node.Close()
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("tcp", node.Listener.Addr().String())
+	}
+	r := httptest.NewRequest("GET", "/fanfold/ui/jobs", nil)
+	r.Header.Set("X-Forwarded-Proto", "https")
+	w := httptest.NewRecorder()
+	newProxy(&http.Transport{DialContext: dial}, quiet.Logger, dashboardTarget).ServeHTTP(w, r)
+	if cookies := w.Result().Cookies(); len(cookies) != 1 || !cookies[0].Secure {
+		t.Errorf("it sets %v", cookies)
 	}
 }

@@ -26,6 +26,10 @@ func newProxy(transport http.RoundTripper, logger *slog.Logger, target func(*htt
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL = &url.URL{Scheme: "http", Host: noAddress, Path: target(r.In), RawQuery: r.Out.URL.RawQuery}
 			r.SetXForwarded()
+			// A load balancer may have ended TLS. Whoever forges this only restricts their own cookies.
+			if r.In.Header.Get("X-Forwarded-Proto") == "https" {
+				r.Out.Header.Set("X-Forwarded-Proto", "https")
+			}
 			preferSignIn(r.Out)
 		},
 		ModifyResponse: secureCookies,
