@@ -91,7 +91,7 @@ func (s *service) ask(ctx context.Context, a Article, words int) (mailID string,
 }
 
 func schedule(ctx context.Context, client *sdk.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute) // waits for a cluster that is still starting
+	ctx, cancel := context.WithTimeout(ctx, time.Hour) // outlasts an outage of the cluster
 	defer cancel()
 	return Digest.Schedule(ctx, client, struct{}{}, sdk.Schedule{Name: "digest", Cron: "0 7 * * *"})
 }

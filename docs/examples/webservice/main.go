@@ -29,6 +29,9 @@ func main() {
 	dir := flag.String("dir", "webservice-data", "directory for the node and the mail")
 	flag.Parse()
 	s := &service{url: *url, mail: mailbox(filepath.Join(*dir, "mail")), users: os.Getenv("USERS")}
+	if s.users == "" {
+		log.Fatal("nobody could log in: set USERS to NAME:PASSWORD,...")
+	}
 	if err := s.run(*listen, filepath.Join(*dir, "node")); err != nil && !errors.Is(err, context.Canceled) {
 		log.Fatal(err)
 	}
@@ -52,9 +55,6 @@ func (s *service) run(address, dir string) error {
 	}
 	defer node.Close()
 
-	if err := schedule(ctx, node.Client()); err != nil {
-		return err
-	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
@@ -68,6 +68,9 @@ func (s *service) run(address, dir string) error {
 	}()
 	defer shutDown(server)
 
+	if err := schedule(ctx, node.Client()); err != nil {
+		return err
+	}
 	worker := sdk.NewWorker(node.Client(), sdk.WorkerConfig{})
 	worker.Register(Review.Bind(s.review), Digest.Bind(s.digest))
 	return worker.Run(ctx)

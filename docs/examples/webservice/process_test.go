@@ -164,6 +164,13 @@ func useEverything(authors, editors *replica) {
 func TestService_Alone(t *testing.T) {
 	alone := newSite(t).startReplica()
 	useEverything(alone, alone)
+	alone.wantText(alone.follow("ann", "junk"), "404")
+	alone.wantText(alone.request("ann", "/articles", url.Values{"title": {"a\tb"}}), "needs a title")
+}
+
+func TestService_StartsDuringAnOutage(t *testing.T) {
+	r := newSite(t).startReplica("FANFOLD_ADDR=" + must(child.Ports(1))[0])
+	r.wantText(r.request("ann", "/", nil), "Submit an article")
 }
 
 func TestService_UnderChaos(t *testing.T) {

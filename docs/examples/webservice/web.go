@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/embedded"
@@ -62,7 +63,8 @@ func submit(client *sdk.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		article := Article{Author: user(r), Title: r.PostFormValue("title"), Text: r.PostFormValue("text")}
-		if article.Title == "" || len(article.Title) > maxTitleBytes || strings.ContainsAny(article.Title, "\r\n") {
+		hasControl := strings.ContainsFunc(article.Title, unicode.IsControl) // a link would reject it
+		if article.Title == "" || len(article.Title) > maxTitleBytes || hasControl {
 			http.Error(w, "An article needs a title of one short line, and may have 1 MB.", http.StatusBadRequest)
 			return
 		}
@@ -83,16 +85,28 @@ func progress(serving context.Context, client *sdk.Client) http.HandlerFunc {
 		defer cancel()
 		defer context.AfterFunc(serving, cancel)() // an open page must not hold up a deploy
 		w.Header().Set("Content-Type", "text/event-stream")
-		for seen, err := range Progress.Follow(ctx, client, r.PathValue("id")) {
-			if errors.Is(err, sdk.ErrNotFound) || err == nil && seen.Value.Author != user(r) {
-				http.NotFound(w, r)
-				return
+		id := r.PathValue("id")
+		isAuthor := false
+		for seen, err := range Progress.Follow(ctx, client, id) {
+			if err != nil && !errors.Is(err, sdk.ErrNotFound) && !errors.Is(err, sdk.ErrInvalid) {
+				return // the page reconnects, and gets the current value
 			}
-			if err != nil {
-				return // the browser reconnects, and gets the current value
+			isAuthor = seen.Value.Author == user(r)
+			if !isAuthor {
+				break
 			}
 			fmt.Fprintf(w, "data: %s\n\n", seen.Value.Text)
 			_ = http.NewResponseController(w).Flush()
+		}
+		if !isAuthor {
+			http.NotFound(w, r)
+			return
+		}
+		_, err := Review.Attach(client, id).Await(ctx) // Follow ends without an error if the job fails
+		if _, failed := errors.AsType[*sdk.JobError](err); failed {
+			fmt.Fprint(w, "data: The review was stopped. Please ask the editor.\n\n")
+		} else if err != nil {
+			return
 		}
 		fmt.Fprint(w, "event: end\ndata:\n\n")
 	}
