@@ -96,11 +96,13 @@ func TestSweep_FilesStayAndGoWithTheirJob(t *testing.T) {
 	})
 }
 
-func TestSweep_ADistantAncestorHoldsTheTableThatItReturns(t *testing.T) {
-	nested := durable.Declare[int, counts]("nested")
-	descend := func(ctx context.Context, levels int) (counts, error) {
+// The functions do not return the table, because each would then add a hold of its own.
+func TestSweep_ADistantAncestorHoldsAChildsTable(t *testing.T) {
+	nested := durable.Declare[int, int]("nested")
+	descend := func(ctx context.Context, levels int) (int, error) {
 		if levels == 0 {
-			return durable.Call(ctx, words, data.List("a"))
+			_, err := durable.Call(ctx, words, data.List("a"))
+			return 0, err
 		}
 		return durable.Call(ctx, nested, levels-1)
 	}
@@ -108,7 +110,7 @@ func TestSweep_ADistantAncestorHoldsTheTableThatItReturns(t *testing.T) {
 		root, _ := finished(s, nested, 30)
 		isHold := func(path string) bool { return strings.HasSuffix(path, root) }
 		if !slices.ContainsFunc(filesBelow(s.T, s.dir), isHold) {
-			s.Errorf("job %s has no hold on its result", root)
+			s.Errorf("job %s has no hold on the table", root)
 		}
 	}, nested.Bind(descend))
 }
