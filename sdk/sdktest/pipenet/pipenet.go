@@ -8,6 +8,7 @@ package pipenet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -59,7 +60,7 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 		n.mu.Unlock()
 		if healed == nil {
 			if l == nil {
-				return nil, dialError(address, fmt.Errorf("connection refused"))
+				return nil, dialError(address, errRefused)
 			}
 			return n.connect(ctx, l, from, to)
 		}
@@ -71,20 +72,30 @@ func (n *Network) dial(ctx context.Context, from, address string) (net.Conn, err
 	}
 }
 
+// connect registers the connection before the listener can accept it, so that Kill finds it.
 func (n *Network) connect(ctx context.Context, l *Listener, from, to string) (net.Conn, error) {
 	near, far := newConns(n, link{from, to})
+	n.mu.Lock()
+	if n.listeners[l.address] != l {
+		n.mu.Unlock()
+		return nil, dialError(l.address, errRefused)
+	}
+	n.conns[near], n.conns[far] = true, true
+	n.mu.Unlock()
+	err := errRefused
 	select {
 	case l.backlog <- far:
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.conns[near], n.conns[far] = true, true
 		return near, nil
 	case <-l.closed:
-		return nil, dialError(l.address, fmt.Errorf("connection refused"))
 	case <-ctx.Done():
-		return nil, dialError(l.address, ctx.Err())
+		err = ctx.Err()
 	}
+	near.Close()
+	far.Close()
+	return nil, dialError(l.address, err)
 }
+
+var errRefused = errors.New("connection refused")
 
 func dialError(address string, err error) error {
 	return &net.OpError{Op: "dial", Net: "pipe", Addr: addr(address), Err: err}
@@ -124,18 +135,7 @@ func (n *Network) Mend(a, b string) {
 
 // Close closes all connections and listeners. The network remains usable.
 func (n *Network) Close() {
-	n.mu.Lock()
-	hosts := map[string]bool{}
-	for address := range n.listeners {
-		hosts[hostOf(address)] = true
-	}
-	for c := range n.conns {
-		hosts[c.link.from] = true
-	}
-	n.mu.Unlock()
-	for host := range hosts {
-		n.Kill(host)
-	}
+	n.killHosts(func(string) bool { return true })
 }
 
 // Heal restores all links, and delivers the delayed data.
@@ -151,16 +151,21 @@ func (n *Network) Heal() {
 
 // Kill closes all connections and listeners of a host, as the death of a process does.
 func (n *Network) Kill(host string) {
+	n.killHosts(func(other string) bool { return other == host })
+}
+
+func (n *Network) killHosts(dies func(host string) bool) {
 	n.mu.Lock()
 	n.noteFault()
 	var dead []interface{ Close() error }
 	for address, l := range n.listeners {
-		if hostOf(address) == host {
+		if dies(hostOf(address)) {
+			delete(n.listeners, address) // now, or a connection could arrive after the loop below
 			dead = append(dead, l)
 		}
 	}
 	for c := range n.conns {
-		if c.link.from == host {
+		if dies(c.link.from) {
 			dead = append(dead, c)
 		}
 	}

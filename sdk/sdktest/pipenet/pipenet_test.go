@@ -80,3 +80,30 @@ func TestKill_ClosesWhatTheHostHas(t *testing.T) {
 		}
 	})
 }
+
+// The dialer may not have run again when its connection is accepted. A connection that outlives its
+// network leaves goroutines behind, which fails the bubble.
+func TestKill_ClosesAConnectionThatWasJustAccepted(t *testing.T) {
+	for _, kill := range []func(*pipenet.Network){
+		func(n *pipenet.Network) { n.Kill("b") },
+		(*pipenet.Network).Close,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			l, err := n.Listen("b:1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			go n.Dialer("a")(t.Context(), "tcp", "b:1")
+			synctest.Wait()
+			c, err := l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			kill(n)
+			if _, err := io.WriteString(c, "hello"); err == nil {
+				t.Error("the connection is still open")
+			}
+		})
+	}
+}
