@@ -228,6 +228,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	case err := <-failed:
 		err = fmt.Errorf("cluster: cannot serve the API: %w", err)
 		n.stop(err)
+		_ = n.server.Close() // accepted connections would outlive the node
 		return err
 	case <-ctx.Done():
 	}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/authority"
@@ -215,4 +216,25 @@ func TestIdlers_MakeRoomAndCallsGoOn(t *testing.T) {
 			t.Errorf("the call by %s: %v", stream.Proto, err)
 		}
 	}
+}
+
+func TestListen_AFailedListenerLeavesNoConnectionOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "n1")
+		w.start("n1")
+		conn, err := w.dial(t.Context(), "n1:2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		w.listeners["n1:2"].Close()
+		synctest.Wait()
+		if err := w.stop("n1"); err == nil || !strings.Contains(err.Error(), "cannot serve the API") {
+			t.Errorf("the node stopped with %v", err)
+		}
+		conn.SetReadDeadline(time.Now().Add(time.Second))
+		if _, err := conn.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("reading from the stopped node: %v", err)
+		}
+	})
 }
