@@ -22,7 +22,7 @@ import (
 
 // lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
 // version have an archive.
-const lastClosedVersion = meta.Version7
+const lastClosedVersion = meta.Version8
 
 // TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
 // applied, and compares the state hashes with those that it computed. The logs come from that

@@ -14,7 +14,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// older lists the commits to upgrade from: one for each closed cluster version (docs/formats.md).
+// older lists the commits to upgrade from: one for each earlier cluster version (docs/formats.md).
 var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe", "6d46925", "ea29e96", "7236bd8"}
 
 // Releases returns the commits to upgrade from, oldest first.

@@ -17,7 +17,7 @@ const (
 	Version5 = 5 // commit 6d46925
 	Version6 = 6 // commit ea29e96
 	Version7 = 7 // commit 7236bd8
-	Version8 = 8 // open: no release has it yet
+	Version8 = 8 // tag v0.6.0
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
