@@ -1,7 +1,7 @@
 // Package sdktest tests workflows without a server. It runs the production Raft, scheduler and
 // state machine in process, with in-memory disks and network. Time is virtual (testing/synctest),
-// so a retry after an hour is instant, and an idle year takes less than a second. The clock starts
-// at midnight UTC on 2000-01-01.
+// so a retry after an hour is instant, and an idle year takes a few seconds at most. The clock
+// starts at midnight UTC on 2000-01-01.
 //
 //	func TestWordCount(t *testing.T) {
 //		got := sdktest.Run(t, WordCount, "testdata", sdktest.FailFirst(Count, 2, io.ErrUnexpectedEOF))
