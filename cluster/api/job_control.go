@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -73,13 +74,13 @@ var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace,
 func (s *server) RetryJob(
 	ctx context.Context, req *connect.Request[apiv1.RetryJobRequest],
 ) (*connect.Response[apiv1.RetryJobResponse], error) {
+	if err := s.checkResend(req.Msg); err != nil { // on a follower too: an older leader would ignore the field
+		return nil, s.fail(cmp.Or(s.authorize(ctx, req.Msg), err))
+	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
-				return nil, err
-			}
-			if err := s.checkResend(q); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.RetryJob{Job: id[:], Resend: q.GetResend()}

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -109,10 +108,10 @@ func role(node *apiv1.Node) string {
 	return "learner"
 }
 
-// indexText formats a log position, or returns "-" if the node has not recently reported its
-// applied index.
+// indexText formats a log position, or returns "-" if the node is unreachable or has not
+// recently reported its applied index.
 func indexText(node *apiv1.Node, index uint64) string {
-	if node.GetAppliedIndex() == 0 {
+	if !node.GetReachable() || node.GetAppliedIndex() == 0 {
 		return "-"
 	}
 	return strconv.FormatUint(index, 10)
@@ -156,53 +155,4 @@ quota are rejected with OVER_BUDGET.`,
 			})
 		},
 	}
-}
-
-func clusterUpgradeCmd(a *cli.App) *cobra.Command {
-	cmd := cli.Group("upgrade", "Manage rolling upgrades", clusterUpgradeFinishCmd(a))
-	cmd.Example = cli.Examples("fanfold cluster upgrade finish")
-	return cmd
-}
-
-func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:     "finish",
-		Short:   "Enable new features once all nodes are upgraded (irreversible)",
-		Example: cli.Examples("fanfold cluster upgrade finish"),
-		Args:    cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade,
-				&apiv1.FinishUpgradeRequest{})
-			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
-		},
-	}
-}
-
-// upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
-func upgradeLine(s *apiv1.ClusterStatusResponse) string {
-	newest, at := s.GetNewestVersion(), s.GetClusterVersion()
-	if newest <= at || s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0 { // an empty node does not know the version
-		return ""
-	}
-	var old, silent []string
-	for _, node := range s.GetNodes() {
-		switch {
-		case node.GetNewestVersion() == 0:
-			silent = append(silent, node.GetId())
-		case node.GetNewestVersion() < newest:
-			old = append(old, node.GetId())
-		}
-	}
-	state := fmt.Sprintf("the cluster is at version %d, and this node supports %d", at, newest)
-	switch {
-	case len(old) > 0:
-		return state + "; an older binary runs on " + strings.Join(old, ", ")
-	case len(silent) > 0:
-		return state + "; version unknown for " + strings.Join(silent, ", ")
-	}
-	return state + "; all nodes are upgraded: run fanfold cluster upgrade finish"
 }

@@ -1,0 +1,90 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func clusterUpgradeCmd(a *cli.App) *cobra.Command {
+	cmd := cli.Group("upgrade", "Manage rolling upgrades", clusterUpgradeFinishCmd(a))
+	cmd.Example = cli.Examples("fanfold cluster upgrade finish")
+	return cmd
+}
+
+func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:     "finish",
+		Short:   "Enable new features once all nodes are upgraded (irreversible)",
+		Example: cli.Examples("fanfold cluster upgrade finish"),
+		Args:    cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade,
+				&apiv1.FinishUpgradeRequest{})
+			if err == nil {
+				err = checkFinished(cmd.Context(), client, answer.GetVersion())
+			}
+			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
+		},
+	}
+}
+
+// checkFinished fails if a member supports a later version than the leader has reached. A leader
+// that was not upgraded itself finds no older member, and so reports success.
+func checkFinished(ctx context.Context, client *apiclient.Client, reached uint32) error {
+	status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+	if err != nil {
+		return fmt.Errorf("the cluster is at version %d, but the versions of its nodes are unknown: %w", reached, err)
+	}
+	if newest := newestVersion(status); newest > reached {
+		return exit.With(exit.Conflict, "upgrade the leader, then finish the upgrade",
+			fmt.Errorf("the leader runs an older version, so the cluster is at version %d, not %d", reached, newest))
+	}
+	return nil
+}
+
+// newestVersion returns the highest cluster version that any member is known to support.
+func newestVersion(s *apiv1.ClusterStatusResponse) uint32 {
+	newest := s.GetNewestVersion()
+	for _, node := range s.GetNodes() {
+		newest = max(newest, node.GetNewestVersion())
+	}
+	return newest
+}
+
+// upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
+func upgradeLine(s *apiv1.ClusterStatusResponse) string {
+	newest, at := newestVersion(s), s.GetClusterVersion()
+	if newest <= at || s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0 { // an empty node does not know the version
+		return ""
+	}
+	var old, silent []string
+	for _, node := range s.GetNodes() {
+		switch {
+		case node.GetNewestVersion() == 0:
+			silent = append(silent, node.GetId())
+		case node.GetNewestVersion() < newest:
+			old = append(old, node.GetId())
+		}
+	}
+	state := fmt.Sprintf("the cluster is at version %d, and the newest binary supports %d", at, newest)
+	switch {
+	case len(old) > 0:
+		return state + "; an older binary runs on " + strings.Join(old, ", ")
+	case len(silent) > 0:
+		return state + "; version unknown for " + strings.Join(silent, ", ")
+	}
+	return state + "; all nodes are upgraded: run fanfold cluster upgrade finish"
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// versionedLeader answers as a leader whose binary and cluster are at the same version. One follower
+// supports the version followerVersion, and the other has just stopped.
+type versionedLeader struct {
+	apiv1connect.UnimplementedFanfoldHandler
+	version, followerVersion uint32
+	retried                  atomic.Bool
+}
+
+func (l *versionedLeader) ClusterStatus(
+	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
+) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{
+		NodeId: "n1", LeaderId: "n1", AppliedIndex: 9, ClusterVersion: l.version, NewestVersion: l.version,
+		Nodes: []*apiv1.Node{
+			{Id: "n1", Leader: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.version},
+			{Id: "n2", Voter: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.followerVersion},
+			{Id: "n3", Voter: true, AppliedIndex: 9, NewestVersion: l.version},
+		},
+	}), nil
+}
+
+func (l *versionedLeader) FinishUpgrade(
+	context.Context, *connect.Request[apiv1.FinishUpgradeRequest],
+) (*connect.Response[apiv1.FinishUpgradeResponse], error) {
+	return connect.NewResponse(&apiv1.FinishUpgradeResponse{Version: l.version}), nil
+}
+
+func (l *versionedLeader) RetryJob(
+	context.Context, *connect.Request[apiv1.RetryJobRequest],
+) (*connect.Response[apiv1.RetryJobResponse], error) {
+	l.retried.Store(true)
+	return connect.NewResponse(&apiv1.RetryJobResponse{State: "RUNNING", FromEntry: 1}), nil
+}
+
+func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {
+	const (
+		finish = "cluster upgrade finish"
+		resend = "job retry 01ARZ3NDEKTSV4RRFFQ69G5FAV --from price --resend"
+	)
+	for _, test := range []struct {
+		command          string
+		leader, follower uint32
+		code             int
+		output           string
+		retried          bool
+	}{
+		{command: finish, leader: 7, follower: 8, code: 6, output: "the leader runs an older version"},
+		{command: finish, leader: 7, follower: 7, output: "the cluster is at version 7"},
+		{command: resend, leader: 7, follower: 7, code: 6, output: "needs cluster version 8"},
+		{command: resend, leader: 8, follower: 8, output: "is RUNNING", retried: true},
+		{command: "cluster status", leader: 7, follower: 8, output: "an older binary runs on n1, n3"},
+		{command: "cluster status", leader: 8, follower: 8, output: "n3 +follower +false +- +-"},
+	} {
+		leader := &versionedLeader{version: test.leader, followerVersion: test.follower}
+		_, handler := apiv1connect.NewFanfoldHandler(leader)
+		node := httptest.NewServer(handler)
+		args := append(strings.Fields(test.command), "--address", node.Listener.Addr().String())
+		var output strings.Builder
+		code := run(t.Context(), args, nil, &output, &output)
+		node.Close()
+		matches := regexp.MustCompile(test.output).MatchString(output.String())
+		if retried := leader.retried.Load(); int(code) != test.code || !matches || retried != test.retried {
+			t.Errorf("%+v: exit code %d, retried %t:\n%s", test, code, retried, &output)
+		}
+	}
+}
