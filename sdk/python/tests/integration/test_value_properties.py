@@ -284,7 +284,19 @@ def test_an_argument_arrives_unchanged_or_is_rejected(data, kind):
         assert not kind.plain and not seen
         return
     assert not warned
-    assert describe(seen) == describe([value])
+    sent, arrived = describe([value]), describe(seen)
+    assert sent == arrived or (not kind.plain and only_gains_decimals(sent, arrived))
+
+
+def only_gains_decimals(sent, arrived):
+    """Compares descriptions. For Decimal | Any, pydantic reads a number as an equal Decimal."""
+    if sent == arrived:
+        return True
+    if not (isinstance(sent, (list, tuple)) and type(sent) is type(arrived)):
+        return False
+    if sent[:1] in ((int,), (float,)) and arrived[:1] == (Decimal,):
+        return sent[0](sent[1]) == Decimal(arrived[1])
+    return len(sent) == len(arrived) and all(map(only_gains_decimals, sent, arrived))
 
 
 def similar(kind, other):
@@ -320,6 +332,8 @@ def is_conversion(sent, arrived):
         return len(sent) == len(arrived) and all(map(is_conversion, sent, arrived))
     if type(sent) is type(arrived) is dict:
         return is_conversion(list(sent.items()), list(arrived.items()))
+    if isinstance(sent, pydantic.BaseModel):
+        return only_gains_decimals(describe(sent), describe(arrived))
     return describe(sent) == describe(arrived)
 
 
@@ -343,6 +357,8 @@ def is_allowed(sent, arrived):
         return True
     a, b = fields_of(sent), fields_of(arrived)
     if type(a) is type(b) is dict:
+        if type(sent) is not type(arrived) and hasattr(arrived, "__post_init__"):
+            b["n"] -= 1  # the other class's constructor has counted
         if b is not arrived:  # a record ignores unknown members
             return all(is_allowed(a[name], b[name]) for name in a.keys() & b.keys())
         return len(a) == len(b) and all(map(is_allowed, a.items(), b.items()))
