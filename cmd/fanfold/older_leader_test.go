@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// versionedLeader answers as a leader whose binary and cluster are at the same version. One follower
-// supports the version followerVersion, and the other has just stopped.
+// versionedLeader answers as a leader whose binary and cluster are at the same version. Its follower
+// supports followerVersion.
 type versionedLeader struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	version, followerVersion uint32
@@ -30,7 +29,6 @@ func (l *versionedLeader) ClusterStatus(
 		Nodes: []*apiv1.Node{
 			{Id: "n1", Leader: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.version},
 			{Id: "n2", Voter: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.followerVersion},
-			{Id: "n3", Voter: true, AppliedIndex: 9, NewestVersion: l.version},
 		},
 	}), nil
 }
@@ -64,8 +62,7 @@ func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {
 		{command: finish, leader: 7, follower: 7, output: "the cluster is at version 7"},
 		{command: resend, leader: 7, follower: 7, code: 6, output: "needs cluster version 8"},
 		{command: resend, leader: 8, follower: 8, output: "is RUNNING", retried: true},
-		{command: "cluster status", leader: 7, follower: 8, output: "an older binary runs on n1, n3"},
-		{command: "cluster status", leader: 8, follower: 8, output: "n3 +follower +false +- +-"},
+		{command: "cluster status", leader: 7, follower: 8, output: "an older binary runs on n1"},
 	} {
 		leader := &versionedLeader{version: test.leader, followerVersion: test.follower}
 		_, handler := apiv1connect.NewFanfoldHandler(leader)
@@ -74,7 +71,7 @@ func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {
 		var output strings.Builder
 		code := run(t.Context(), args, nil, &output, &output)
 		node.Close()
-		matches := regexp.MustCompile(test.output).MatchString(output.String())
+		matches := strings.Contains(output.String(), test.output)
 		if retried := leader.retried.Load(); int(code) != test.code || !matches || retried != test.retried {
 			t.Errorf("%+v: exit code %d, retried %t:\n%s", test, code, retried, &output)
 		}

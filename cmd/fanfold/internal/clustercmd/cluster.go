@@ -108,10 +108,10 @@ func role(node *apiv1.Node) string {
 	return "learner"
 }
 
-// indexText formats a log position, or returns "-" if the node is unreachable or has not
-// recently reported its applied index.
+// indexText formats a log position, or returns "-" if the node has not recently reported its
+// applied index.
 func indexText(node *apiv1.Node, index uint64) string {
-	if !node.GetReachable() || node.GetAppliedIndex() == 0 {
+	if node.GetAppliedIndex() == 0 {
 		return "-"
 	}
 	return strconv.FormatUint(index, 10)
