@@ -89,6 +89,7 @@ func TestCancelOld_WrongCountersAreRepaired(t *testing.T) {
 			if err := h.M.Check(); err != nil || fmt.Sprint(actions) != "[recounted]" {
 				t.Errorf("after %v: %v", actions, err)
 			}
+			wantSameAfterAnyRestart(t, h)
 		})
 	}
 }
