@@ -126,6 +126,24 @@ func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 	}
 }
 
+// An older leader would ignore the field, and report success without sending the messages.
+func TestForward_AFollowerRejectsResendBeforeTheUpgrade(t *testing.T) {
+	w := newServerWorld(t)
+	old := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("%s reached the leader", r.URL.Path)
+	}))
+	old.Config.Protocols = unencryptedHTTP2()
+	old.Start()
+	defer old.Close()
+	retry := &apiv1.RetryJobRequest{Id: w.submit(w.client, `1`), From: "price", Resend: true}
+	address := old.Listener.Addr().String()
+	w.follower.leader.Store(&address)
+	_, err := w.other.RetryJob(t.Context(), connect.NewRequest(retry))
+	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "sending changed messages") {
+		t.Error(info.GetMessage())
+	}
+}
+
 func TestForward_AConnectionThatBreaksLeavesTheOutcomeUnknown(t *testing.T) {
 	w := newServerWorld(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
