@@ -26,6 +26,17 @@ def stop(pid)
   Process.wait(pid)
 end
 
+def processed = Sidekiq.redis { |r| r.get('stat:processed') }.to_i
+
+# Returns how many jobs the worker has processed. An empty queue can still have jobs in flight, which
+# a stopping worker would put back, and Sidekiq stores its count only every five seconds.
+def stop_after(pid, jobs)
+  deadline = now + 15
+  sleep 0.1 while processed < jobs && now < deadline && backlog.zero?
+  stop(pid)
+  processed
+end
+
 def pool(c, n, limit)
   lock = Mutex.new
   i = ok = bad = 0
@@ -76,8 +87,7 @@ def w2
     sleep 0.005
   end
   s = now - first
-  stop(pid)
-  k = Sidekiq.redis { |r| r.get('stat:processed') }.to_i
+  k = stop_after(pid, n)
   { n: n, completed: k, drain_s: r3(s), drain_per_s: r3(k / s), start_s: r3(first - t0), note: 'no results are stored (Sidekiq has none); from the first job taken to the queue empty' }
 end
 
@@ -162,8 +172,7 @@ def w7
   end
   sleep 0.005 while backlog.positive? && now - started < 120
   seconds = now - started
-  stop pid
-  completed = Sidekiq.redis { |r| r.get('stat:processed') }.to_i - 1 # `worker` has run one job
+  completed = stop_after(pid, n + 1) - 1 # `worker` has run one job
   { n: n, completed: completed, sustained_per_s: r3(completed / seconds) }
 end
 

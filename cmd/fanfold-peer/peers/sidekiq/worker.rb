@@ -7,6 +7,7 @@ url = "redis://#{ENV.fetch('PEER_REDIS')}/0"
 Sidekiq.configure_client { |c| c.redis = { url: url, size: 70 } }
 Sidekiq.configure_server { |c| c.redis = { url: url, size: 80 } }
 Sidekiq.logger.level = Logger::ERROR
+Redis.silence_deprecations = true # Debian's Sidekiq and Redis client would print a warning for every job
 
 def now = Process.clock_gettime(Process::CLOCK_REALTIME)
 
