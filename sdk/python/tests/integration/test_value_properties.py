@@ -288,15 +288,19 @@ def test_an_argument_arrives_unchanged_or_is_rejected(data, kind):
     assert sent == arrived or (not kind.plain and only_gains_decimals(sent, arrived))
 
 
-def only_gains_decimals(sent, arrived):
+def only_gains_decimals(sent, arrived, in_model=False):
     """Compares descriptions. For Decimal | Any, pydantic reads a number as an equal Decimal."""
     if sent == arrived:
         return True
     if not (isinstance(sent, (list, tuple)) and type(sent) is type(arrived)):
         return False
     if sent[:1] in ((int,), (float,)) and arrived[:1] == (Decimal,):
-        return sent[0](sent[1]) == Decimal(arrived[1])
-    return len(sent) == len(arrived) and all(map(only_gains_decimals, sent, arrived))
+        return in_model and sent[0](sent[1]) == Decimal(arrived[1])
+    if len(sent) != len(arrived):
+        return False
+    if isinstance(sent[0], type) and issubclass(sent[0], pydantic.BaseModel):
+        in_model = True
+    return all(only_gains_decimals(a, b, in_model) for a, b in zip(sent, arrived, strict=True))
 
 
 def similar(kind, other):
