@@ -57,6 +57,67 @@ func TestRewind_HeldJobKeepsItsKeyInboxCallsAndCompensations(t *testing.T) {
 	})
 }
 
+func TestRewind_WaitsForAStuckCompensationOfARemovedCall(t *testing.T) {
+	for remedy, effects := range map[string]string{
+		"retry": "gift refund ship", "purge": "gift ship", "retention": "gift ship",
+	} {
+		t.Run(remedy, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				var fixed atomic.Bool
+				compensation := make(chan string, 1)
+				refund := sdk.NewTask("refund", func(ctx context.Context, _ string) (int, error) {
+					if !fixed.Load() {
+						compensation <- sdk.Info(ctx).Job
+						return 0, sdk.Permanent(errDeclined)
+					}
+					w.note(ctx, "refund")
+					return 0, nil
+				})
+				gift := durable.Define("gift", func(ctx context.Context, _ int) (int, error) {
+					durable.Compensate(ctx, "gift", refund, "")
+					w.step(ctx, "gift")
+					return 0, nil
+				})
+				version := func(bad bool) *sdk.Task[int, int] {
+					return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+						if bad {
+							_, _ = durable.Call(ctx, gift, 0)
+						}
+						n, err := durable.Receive(ctx, proceed, 0)
+						w.step(ctx, "ship")
+						return n, err
+					})
+				}
+				worker := w.serve(version(true), gift)
+				job := submit(w, version(true), 0, sdk.Retain(time.Minute))
+				time.Sleep(time.Second)
+				w.must(worker.Stop())
+				w.serve(version(false), refund)
+				w.send(job.ID(), 7)
+				time.Sleep(time.Second)
+				removed := w.journal(job.ID()).Entries[0].Job
+				w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+				time.Sleep(10 * time.Second)
+				w.wantEffects("gift")
+				if e, _ := w.Client().Explain(w.ctx, job.ID()); !strings.Contains(e.String(), removed) {
+					w.Errorf("the explanation is %v", e)
+				}
+				fixed.Store(true)
+				switch remedy {
+				case "retry":
+					w.must(w.Client().Retry(w.ctx, <-compensation))
+				case "purge":
+					w.must(w.Client().Purge(w.ctx, removed))
+				case "retention":
+					time.Sleep(2 * time.Minute)
+				}
+				time.Sleep(2 * time.Second)
+				w.wantEffects(effects)
+			})
+		})
+	}
+}
+
 func TestRewind_DropsAStepThatHasBegun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		pay := func(how string, err error) *sdk.Task[int, int] {

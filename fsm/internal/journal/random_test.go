@@ -233,8 +233,34 @@ func (h *history) fromEntry(id record.JobID) (all []*fsmpb.Command) {
 	return all
 }
 
+// settleRemovedCalls returns what the manual prescribes if a rewound function waits for a stuck
+// compensation: a retry of the compensation job, or, if that has not helped, deleting the call's job.
+func (h *history) settleRemovedCalls(id record.JobID, retried map[record.JobID]bool) (cmds []*fsmpb.Command) {
+	v := h.M.View()
+	defer v.Close()
+	explanation, err := v.Explain(id, "", nil)
+	if err != nil {
+		h.T.Fatal(err)
+	}
+	for _, reason := range explanation.Reasons {
+		if !strings.Contains(reason.Text, "whose call a rewind has removed") {
+			continue
+		}
+		switch u := job.ReadCompensation(v.Disk, reason.Job); {
+		case u == nil || u.State != job.CompensationStuck:
+		case retried[u.By]:
+			cmds = append(cmds, fsmtest.Purge(reason.Job))
+		default:
+			retried[u.By] = true
+			cmds = append(cmds, fsmtest.Retry(u.By))
+		}
+	}
+	return cmds
+}
+
 // finish gives every job what it may wait for, and checks that all of them end.
 func (h *history) finish() {
+	retried := map[record.JobID]bool{}
 	for range 100 {
 		var cmds []*fsmpb.Command
 		for _, a := range h.attempts {
@@ -245,6 +271,7 @@ func (h *history) finish() {
 		for _, id := range h.jobs {
 			if _, state, err := v.JobHead(id); err == nil && !state.Ended() {
 				cmds = append(cmds, fsmtest.Resume(id), fsmtest.Signal(id, "", "", "3"))
+				cmds = append(cmds, h.settleRemovedCalls(id, retried)...)
 			}
 		}
 		v.Close()
