@@ -17,7 +17,8 @@ const (
 	Version5 = 5 // commit 6d46925
 	Version6 = 6 // commit ea29e96
 	Version7 = 7 // commit 7236bd8
-	Version8 = 8 // tag v0.6.0
+	Version8 = 8 // commit 541f3c9e
+	Version9 = 9 // open: no release has it yet
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -126,11 +127,15 @@ const (
 	VersionExtraSlots    = Version8 // SetPrefetch.slots
 
 	VersionTerminate = Version8 // a second cancellation replaces the reason that lets running tasks finish
+
+	VersionUnknownOutcomes = Version9 // tasks with an uncertain outcome are compensated or listed
+	VersionQuestions       = Version9 // an answer through a link belongs to its question
+	VersionKeepUnsettled   = Version9 // retention keeps unsettled jobs, and a retry takes its idempotency key again
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version8
+const Version = Version9
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {

@@ -829,12 +829,17 @@ type JobStatus struct {
 	PartStep        string            `protobuf:"bytes,105,opt,name=part_step,json=partStep,proto3" json:"part_step,omitempty"`                                                               // the parent's step
 	PartItem        uint64            `protobuf:"varint,106,opt,name=part_item,json=partItem,proto3" json:"part_item,omitempty"`                                                              // the item, from 1, if that step starts one child job per item
 	// The next three are set by ListJobs, and by GetJob without wait_ms.
-	Activity      *Activity `protobuf:"bytes,110,opt,name=activity,proto3" json:"activity,omitempty"`                             // absent once the job and its compensation have finished
-	Queue         string    `protobuf:"bytes,111,opt,name=queue,proto3" json:"queue,omitempty"`                                   // of the activity, or else of the job's first task
-	Partition     string    `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                           // the fairness key, likewise
-	InputPreview  string    `protobuf:"bytes,113,opt,name=input_preview,json=inputPreview,proto3" json:"input_preview,omitempty"` // ListJobs with with_input: the first 128 bytes of an inline input
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Activity     *Activity `protobuf:"bytes,110,opt,name=activity,proto3" json:"activity,omitempty"`                             // absent once the job and its compensation have finished
+	Queue        string    `protobuf:"bytes,111,opt,name=queue,proto3" json:"queue,omitempty"`                                   // of the activity, or else of the job's first task
+	Partition    string    `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                           // the fairness key, likewise
+	InputPreview string    `protobuf:"bytes,113,opt,name=input_preview,json=inputPreview,proto3" json:"input_preview,omitempty"` // ListJobs with with_input: the first 128 bytes of an inline input
+	// The remaining fields are set by GetJob without wait_ms.
+	// Tasks of the job and of its attached descendants that have a compensation and may have had an
+	// effect, but were not compensated. A long list is cut: see more.
+	NotCompensated []*UncompensatedTask `protobuf:"bytes,120,rep,name=not_compensated,json=notCompensated,proto3" json:"not_compensated,omitempty"`
+	Warnings       []string             `protobuf:"bytes,121,rep,name=warnings,proto3" json:"warnings,omitempty"` // what else an operator should check, for display
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -1105,6 +1110,96 @@ func (x *JobStatus) GetInputPreview() string {
 	return ""
 }
 
+func (x *JobStatus) GetNotCompensated() []*UncompensatedTask {
+	if x != nil {
+		return x.NotCompensated
+	}
+	return nil
+}
+
+func (x *JobStatus) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+type UncompensatedTask struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`       // the idempotency key that the task had; "" for a durable function
+	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // why its outcome is uncertain, for display
+	More          bool                   `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`    // further tasks were left out after this one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UncompensatedTask) Reset() {
+	*x = UncompensatedTask{}
+	mi := &file_v1_fanfold_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UncompensatedTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UncompensatedTask) ProtoMessage() {}
+
+func (x *UncompensatedTask) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UncompensatedTask.ProtoReflect.Descriptor instead.
+func (*UncompensatedTask) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *UncompensatedTask) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *UncompensatedTask) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *UncompensatedTask) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *UncompensatedTask) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *UncompensatedTask) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 // UndoStatus is the progress of a job's compensation.
 type UndoStatus struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -1119,7 +1214,7 @@ type UndoStatus struct {
 
 func (x *UndoStatus) Reset() {
 	*x = UndoStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1226,7 @@ func (x *UndoStatus) String() string {
 func (*UndoStatus) ProtoMessage() {}
 
 func (x *UndoStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1239,7 @@ func (x *UndoStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoStatus.ProtoReflect.Descriptor instead.
 func (*UndoStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UndoStatus) GetState() string {
@@ -1214,7 +1309,7 @@ type StepStatus struct {
 
 func (x *StepStatus) Reset() {
 	*x = StepStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1321,7 @@ func (x *StepStatus) String() string {
 func (*StepStatus) ProtoMessage() {}
 
 func (x *StepStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1334,7 @@ func (x *StepStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStatus.ProtoReflect.Descriptor instead.
 func (*StepStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StepStatus) GetName() string {
@@ -1415,7 +1510,7 @@ type FindJobRequest struct {
 
 func (x *FindJobRequest) Reset() {
 	*x = FindJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1522,7 @@ func (x *FindJobRequest) String() string {
 func (*FindJobRequest) ProtoMessage() {}
 
 func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1535,7 @@ func (x *FindJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobRequest.ProtoReflect.Descriptor instead.
 func (*FindJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FindJobRequest) GetNamespace() string {
@@ -1480,7 +1575,7 @@ type FindJobResponse struct {
 
 func (x *FindJobResponse) Reset() {
 	*x = FindJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1587,7 @@ func (x *FindJobResponse) String() string {
 func (*FindJobResponse) ProtoMessage() {}
 
 func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1600,7 @@ func (x *FindJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindJobResponse.ProtoReflect.Descriptor instead.
 func (*FindJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindJobResponse) GetJob() string {
@@ -1527,7 +1622,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1634,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1647,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -1598,7 +1693,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1705,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1718,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListTasksRequest) GetId() string {
@@ -1686,7 +1781,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1793,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1806,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListTasksResponse) GetTasks() []*TaskStatus {
@@ -1756,7 +1851,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1863,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1876,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TaskStatus) GetStep() string {
@@ -1884,7 +1979,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1991,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2004,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1958,7 +2053,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2065,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2078,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchJobResponse) GetJob() *JobStatus {
@@ -2018,7 +2113,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2125,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2138,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelJobRequest) GetId() string {
@@ -2077,7 +2172,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2184,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2197,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelJobResponse) GetState() string {
@@ -2135,7 +2230,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2242,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2255,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2204,7 +2299,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2311,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2324,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryJobResponse) GetState() string {
@@ -2279,7 +2374,7 @@ type StartJobRequest struct {
 
 func (x *StartJobRequest) Reset() {
 	*x = StartJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2386,7 @@ func (x *StartJobRequest) String() string {
 func (*StartJobRequest) ProtoMessage() {}
 
 func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2399,7 @@ func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobRequest.ProtoReflect.Descriptor instead.
 func (*StartJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartJobRequest) GetId() string {
@@ -2345,7 +2440,7 @@ type StartJobResponse struct {
 
 func (x *StartJobResponse) Reset() {
 	*x = StartJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2452,7 @@ func (x *StartJobResponse) String() string {
 func (*StartJobResponse) ProtoMessage() {}
 
 func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2465,7 @@ func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobResponse.ProtoReflect.Descriptor instead.
 func (*StartJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StartJobResponse) GetState() string {
@@ -2397,7 +2492,7 @@ type PurgeJobRequest struct {
 
 func (x *PurgeJobRequest) Reset() {
 	*x = PurgeJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2504,7 @@ func (x *PurgeJobRequest) String() string {
 func (*PurgeJobRequest) ProtoMessage() {}
 
 func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2517,7 @@ func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobRequest.ProtoReflect.Descriptor instead.
 func (*PurgeJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeJobRequest) GetId() string {
@@ -2448,7 +2543,7 @@ type PurgeJobResponse struct {
 
 func (x *PurgeJobResponse) Reset() {
 	*x = PurgeJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2555,7 @@ func (x *PurgeJobResponse) String() string {
 func (*PurgeJobResponse) ProtoMessage() {}
 
 func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2568,7 @@ func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobResponse.ProtoReflect.Descriptor instead.
 func (*PurgeJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PurgeJobResponse) GetIndex() uint64 {
@@ -2497,7 +2592,7 @@ type PutChunkRequest struct {
 
 func (x *PutChunkRequest) Reset() {
 	*x = PutChunkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2604,7 @@ func (x *PutChunkRequest) String() string {
 func (*PutChunkRequest) ProtoMessage() {}
 
 func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2617,7 @@ func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkRequest.ProtoReflect.Descriptor instead.
 func (*PutChunkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutChunkRequest) GetBlob() []byte {
@@ -2562,7 +2657,7 @@ type PutChunkResponse struct {
 
 func (x *PutChunkResponse) Reset() {
 	*x = PutChunkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2669,7 @@ func (x *PutChunkResponse) String() string {
 func (*PutChunkResponse) ProtoMessage() {}
 
 func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2682,7 @@ func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkResponse.ProtoReflect.Descriptor instead.
 func (*PutChunkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutChunkResponse) GetIndex() uint64 {
@@ -2618,7 +2713,7 @@ type ReadValueRequest struct {
 
 func (x *ReadValueRequest) Reset() {
 	*x = ReadValueRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2725,7 @@ func (x *ReadValueRequest) String() string {
 func (*ReadValueRequest) ProtoMessage() {}
 
 func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2738,7 @@ func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueRequest.ProtoReflect.Descriptor instead.
 func (*ReadValueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadValueRequest) GetId() string {
@@ -2786,7 +2881,7 @@ type ReadValueResponse struct {
 
 func (x *ReadValueResponse) Reset() {
 	*x = ReadValueResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2893,7 @@ func (x *ReadValueResponse) String() string {
 func (*ReadValueResponse) ProtoMessage() {}
 
 func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +2906,7 @@ func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueResponse.ProtoReflect.Descriptor instead.
 func (*ReadValueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadValueResponse) GetData() []byte {
@@ -2832,7 +2927,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2939,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +2952,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Task) GetJob() []byte {
@@ -2910,7 +3005,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3017,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3030,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WorkRequest) GetHello() *Hello {
@@ -3039,7 +3134,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3146,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3159,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -3118,7 +3213,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3225,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3238,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -3194,7 +3289,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3301,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3314,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3283,7 +3378,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3390,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3403,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3440,7 +3535,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3547,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3560,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3496,7 +3591,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3603,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3616,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3576,7 +3671,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3683,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3696,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -3740,7 +3835,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3752,7 +3847,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3765,7 +3860,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -3866,7 +3961,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +3973,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +3986,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -3957,7 +4052,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4064,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4077,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -4112,7 +4207,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4124,7 +4219,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4137,7 +4232,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -4337,7 +4432,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4349,7 +4444,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4362,7 +4457,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4425,7 +4520,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4532,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4545,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4505,7 +4600,7 @@ type JournalWrite struct {
 
 func (x *JournalWrite) Reset() {
 	*x = JournalWrite{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4612,7 @@ func (x *JournalWrite) String() string {
 func (*JournalWrite) ProtoMessage() {}
 
 func (x *JournalWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4625,7 @@ func (x *JournalWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
 func (*JournalWrite) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JournalWrite) GetFence() *Fence {
@@ -4668,7 +4763,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4775,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4788,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JournalRecord) GetKind() string {
@@ -4828,7 +4923,7 @@ type JournalRef struct {
 
 func (x *JournalRef) Reset() {
 	*x = JournalRef{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4840,7 +4935,7 @@ func (x *JournalRef) String() string {
 func (*JournalRef) ProtoMessage() {}
 
 func (x *JournalRef) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4853,7 +4948,7 @@ func (x *JournalRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
 func (*JournalRef) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JournalRef) GetStep() string {
@@ -4888,7 +4983,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4900,7 +4995,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +5008,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -4947,7 +5042,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5054,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5067,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -5015,7 +5110,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5027,7 +5122,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5040,7 +5135,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -5165,7 +5260,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5177,7 +5272,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5190,7 +5285,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -5217,7 +5312,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5229,7 +5324,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5242,7 +5337,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -5272,7 +5367,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5379,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5392,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -5334,7 +5429,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5441,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5454,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -5430,7 +5525,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5442,7 +5537,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5455,7 +5550,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -5535,7 +5630,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5642,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5560,7 +5655,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -5835,7 +5930,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5847,7 +5942,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5860,7 +5955,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -5905,7 +6000,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5917,7 +6012,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5930,7 +6025,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -5980,7 +6075,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5992,7 +6087,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6005,7 +6100,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -6045,7 +6140,7 @@ type NodeSafeguards struct {
 
 func (x *NodeSafeguards) Reset() {
 	*x = NodeSafeguards{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6057,7 +6152,7 @@ func (x *NodeSafeguards) String() string {
 func (*NodeSafeguards) ProtoMessage() {}
 
 func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6070,7 +6165,7 @@ func (x *NodeSafeguards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSafeguards.ProtoReflect.Descriptor instead.
 func (*NodeSafeguards) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeSafeguards) GetCertificateExpiresMs() int64 {
@@ -6135,7 +6230,7 @@ type StoredData struct {
 
 func (x *StoredData) Reset() {
 	*x = StoredData{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6147,7 +6242,7 @@ func (x *StoredData) String() string {
 func (*StoredData) ProtoMessage() {}
 
 func (x *StoredData) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6160,7 +6255,7 @@ func (x *StoredData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredData.ProtoReflect.Descriptor instead.
 func (*StoredData) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StoredData) GetNamespace() string {
@@ -6213,7 +6308,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6320,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6333,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Node) GetId() string {
@@ -6364,7 +6459,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6376,7 +6471,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6389,7 +6484,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -6656,7 +6751,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6668,7 +6763,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6681,7 +6776,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -6721,7 +6816,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6733,7 +6828,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6746,7 +6841,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -6765,7 +6860,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6777,7 +6872,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6790,7 +6885,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -6808,7 +6903,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6820,7 +6915,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6833,7 +6928,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 type TransferLeadershipRequest struct {
@@ -6845,7 +6940,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +6952,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +6965,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -6888,7 +6983,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6900,7 +6995,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6913,7 +7008,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 type FinishUpgradeRequest struct {
@@ -6924,7 +7019,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6936,7 +7031,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6949,7 +7044,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -6962,7 +7057,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7069,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7082,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -7005,7 +7100,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7017,7 +7112,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7030,7 +7125,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
 }
 
 type HashStateResponse struct {
@@ -7043,7 +7138,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7055,7 +7150,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7068,7 +7163,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -7095,7 +7190,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7107,7 +7202,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7120,7 +7215,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -7149,7 +7244,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7161,7 +7256,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7174,7 +7269,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -7264,7 +7359,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eGetJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xf5\t\n" +
+	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xd9\n" +
+	"\n" +
 	"\tJobStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -7305,13 +7401,21 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bactivity\x18n \x01(\v2\x14.fanfold.v1.ActivityR\bactivity\x12\x14\n" +
 	"\x05queue\x18o \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18p \x01(\tR\tpartition\x12#\n" +
-	"\rinput_preview\x18q \x01(\tR\finputPreview\x1a:\n" +
+	"\rinput_preview\x18q \x01(\tR\finputPreview\x12F\n" +
+	"\x0fnot_compensated\x18x \x03(\v2\x1d.fanfold.v1.UncompensatedTaskR\x0enotCompensated\x12\x1a\n" +
+	"\bwarnings\x18y \x03(\tR\bwarnings\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"w\n" +
+	"\x11UncompensatedTask\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\x9b\x01\n" +
 	"\n" +
 	"UndoStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x0e\n" +
@@ -8018,7 +8122,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -8033,598 +8137,600 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*GetJobRequest)(nil),              // 10: fanfold.v1.GetJobRequest
 	(*GetJobResponse)(nil),             // 11: fanfold.v1.GetJobResponse
 	(*JobStatus)(nil),                  // 12: fanfold.v1.JobStatus
-	(*UndoStatus)(nil),                 // 13: fanfold.v1.UndoStatus
-	(*StepStatus)(nil),                 // 14: fanfold.v1.StepStatus
-	(*FindJobRequest)(nil),             // 15: fanfold.v1.FindJobRequest
-	(*FindJobResponse)(nil),            // 16: fanfold.v1.FindJobResponse
-	(*ListJobsResponse)(nil),           // 17: fanfold.v1.ListJobsResponse
-	(*ListTasksRequest)(nil),           // 18: fanfold.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),          // 19: fanfold.v1.ListTasksResponse
-	(*TaskStatus)(nil),                 // 20: fanfold.v1.TaskStatus
-	(*WatchJobRequest)(nil),            // 21: fanfold.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),           // 22: fanfold.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),           // 23: fanfold.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 24: fanfold.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),            // 25: fanfold.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),           // 26: fanfold.v1.RetryJobResponse
-	(*StartJobRequest)(nil),            // 27: fanfold.v1.StartJobRequest
-	(*StartJobResponse)(nil),           // 28: fanfold.v1.StartJobResponse
-	(*PurgeJobRequest)(nil),            // 29: fanfold.v1.PurgeJobRequest
-	(*PurgeJobResponse)(nil),           // 30: fanfold.v1.PurgeJobResponse
-	(*PutChunkRequest)(nil),            // 31: fanfold.v1.PutChunkRequest
-	(*PutChunkResponse)(nil),           // 32: fanfold.v1.PutChunkResponse
-	(*ReadValueRequest)(nil),           // 33: fanfold.v1.ReadValueRequest
-	(*ReadValueResponse)(nil),          // 34: fanfold.v1.ReadValueResponse
-	(*Task)(nil),                       // 35: fanfold.v1.Task
-	(*WorkRequest)(nil),                // 36: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 37: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 38: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 39: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 40: fanfold.v1.Hello
-	(*QueueSlots)(nil),                 // 41: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 42: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 43: fanfold.v1.Report
-	(*Failure)(nil),                    // 44: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 45: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 46: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 47: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 48: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 49: fanfold.v1.Revoke
-	(*JournalWrite)(nil),               // 50: fanfold.v1.JournalWrite
-	(*JournalRecord)(nil),              // 51: fanfold.v1.JournalRecord
-	(*JournalRef)(nil),                 // 52: fanfold.v1.JournalRef
-	(*ListWorkersRequest)(nil),         // 53: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 54: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 55: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 56: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 57: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 58: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 59: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 60: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 61: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 62: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 63: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 64: fanfold.v1.ReleasedTask
-	(*NodeSafeguards)(nil),             // 65: fanfold.v1.NodeSafeguards
-	(*StoredData)(nil),                 // 66: fanfold.v1.StoredData
-	(*Node)(nil),                       // 67: fanfold.v1.Node
-	(*Counters)(nil),                   // 68: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 69: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 70: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 71: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 72: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 73: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 74: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 75: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 76: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 77: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 78: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 79: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 80: fanfold.v1.NodeHashResponse
-	nil,                                // 81: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 82: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 83: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 84: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 85: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 86: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 87: fanfold.v1.ErrorInfo
-	(*TaskError)(nil),                  // 88: fanfold.v1.TaskError
-	(Consistency)(0),                   // 89: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 90: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 91: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 92: fanfold.v1.Activity
-	(*Progress)(nil),                   // 93: fanfold.v1.Progress
-	(*Fence)(nil),                      // 94: fanfold.v1.Fence
-	(*ListShownResponse)(nil),          // 95: fanfold.v1.ListShownResponse
-	(*LogLine)(nil),                    // 96: fanfold.v1.LogLine
-	(*Value)(nil),                      // 97: fanfold.v1.Value
-	(*JournalStep)(nil),                // 98: fanfold.v1.JournalStep
-	(*JournalExcerpt)(nil),             // 99: fanfold.v1.JournalExcerpt
-	(*JournalCase)(nil),                // 100: fanfold.v1.JournalCase
-	(*JobOptions)(nil),                 // 101: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 102: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 103: fanfold.v1.Queue
-	(*ListJobsRequest)(nil),            // 104: fanfold.v1.ListJobsRequest
-	(*CountJobsRequest)(nil),           // 105: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 106: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 107: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 108: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 109: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 110: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 111: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 112: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 113: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 114: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 115: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 116: fanfold.v1.RollJobsRequest
-	(*AnnounceWorkflowsRequest)(nil),   // 117: fanfold.v1.AnnounceWorkflowsRequest
-	(*ListWorkflowsRequest)(nil),       // 118: fanfold.v1.ListWorkflowsRequest
-	(*GetWorkflowRequest)(nil),         // 119: fanfold.v1.GetWorkflowRequest
-	(*DescribeSignalRequest)(nil),      // 120: fanfold.v1.DescribeSignalRequest
-	(*DeleteWorkflowRequest)(nil),      // 121: fanfold.v1.DeleteWorkflowRequest
-	(*ListVersionsRequest)(nil),        // 122: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 123: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 124: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 125: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 126: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 127: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 128: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 129: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 130: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 131: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 132: fanfold.v1.PurgeQueueRequest
-	(*DeleteQueueRequest)(nil),         // 133: fanfold.v1.DeleteQueueRequest
-	(*ListLimitsRequest)(nil),          // 134: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 135: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 136: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 137: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 138: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 139: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 140: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 141: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 142: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 143: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 144: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 145: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 146: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 147: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 148: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 149: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 150: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 151: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 152: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 153: fanfold.v1.ListRedrivesRequest
-	(*StartBulkRequest)(nil),           // 154: fanfold.v1.StartBulkRequest
-	(*PreviewBulkRequest)(nil),         // 155: fanfold.v1.PreviewBulkRequest
-	(*ListBulksRequest)(nil),           // 156: fanfold.v1.ListBulksRequest
-	(*DiscardJobRequest)(nil),          // 157: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 158: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 159: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 160: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 161: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 162: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 163: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 164: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 165: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 166: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 167: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 168: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 169: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 170: fanfold.v1.ReplayDeliveryRequest
-	(*RetryDeliveriesNowRequest)(nil),  // 171: fanfold.v1.RetryDeliveriesNowRequest
-	(*SaveTaskRequest)(nil),            // 172: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 173: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 174: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 175: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 176: fanfold.v1.ListSavedRequest
-	(*ListJournalRequest)(nil),         // 177: fanfold.v1.ListJournalRequest
-	(*ListLogsRequest)(nil),            // 178: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 179: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 180: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 181: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 182: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 183: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 184: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 185: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 186: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 187: fanfold.v1.DeleteNamespaceRequest
-	(*PurgeRepliesRequest)(nil),        // 188: fanfold.v1.PurgeRepliesRequest
-	(*CountJobsResponse)(nil),          // 189: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 190: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 191: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 192: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 193: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 194: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 195: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 196: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 197: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 198: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 199: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 200: fanfold.v1.RollJobsResponse
-	(*AnnounceWorkflowsResponse)(nil),  // 201: fanfold.v1.AnnounceWorkflowsResponse
-	(*ListWorkflowsResponse)(nil),      // 202: fanfold.v1.ListWorkflowsResponse
-	(*GetWorkflowResponse)(nil),        // 203: fanfold.v1.GetWorkflowResponse
-	(*DescribeSignalResponse)(nil),     // 204: fanfold.v1.DescribeSignalResponse
-	(*DeleteWorkflowResponse)(nil),     // 205: fanfold.v1.DeleteWorkflowResponse
-	(*ListVersionsResponse)(nil),       // 206: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 207: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 208: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 209: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 210: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 211: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 212: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 213: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 214: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 215: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 216: fanfold.v1.PurgeQueueResponse
-	(*DeleteQueueResponse)(nil),        // 217: fanfold.v1.DeleteQueueResponse
-	(*ListLimitsResponse)(nil),         // 218: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 219: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 220: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 221: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 222: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 223: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 224: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 225: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 226: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 227: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 228: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 229: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 230: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 231: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 232: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 233: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 234: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 235: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 236: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 237: fanfold.v1.ListRedrivesResponse
-	(*StartBulkResponse)(nil),          // 238: fanfold.v1.StartBulkResponse
-	(*PreviewBulkResponse)(nil),        // 239: fanfold.v1.PreviewBulkResponse
-	(*ListBulksResponse)(nil),          // 240: fanfold.v1.ListBulksResponse
-	(*DiscardJobResponse)(nil),         // 241: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 242: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 243: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 244: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 245: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 246: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 247: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 248: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 249: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 250: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 251: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 252: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 253: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 254: fanfold.v1.ReplayDeliveryResponse
-	(*RetryDeliveriesNowResponse)(nil), // 255: fanfold.v1.RetryDeliveriesNowResponse
-	(*SaveTaskResponse)(nil),           // 256: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 257: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 258: fanfold.v1.KnownJobsResponse
-	(*ListSavedResponse)(nil),          // 259: fanfold.v1.ListSavedResponse
-	(*ListJournalResponse)(nil),        // 260: fanfold.v1.ListJournalResponse
-	(*ListLogsResponse)(nil),           // 261: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 262: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 263: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 264: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 265: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 266: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 267: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 268: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 269: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 270: fanfold.v1.DeleteNamespaceResponse
-	(*PurgeRepliesResponse)(nil),       // 271: fanfold.v1.PurgeRepliesResponse
+	(*UncompensatedTask)(nil),          // 13: fanfold.v1.UncompensatedTask
+	(*UndoStatus)(nil),                 // 14: fanfold.v1.UndoStatus
+	(*StepStatus)(nil),                 // 15: fanfold.v1.StepStatus
+	(*FindJobRequest)(nil),             // 16: fanfold.v1.FindJobRequest
+	(*FindJobResponse)(nil),            // 17: fanfold.v1.FindJobResponse
+	(*ListJobsResponse)(nil),           // 18: fanfold.v1.ListJobsResponse
+	(*ListTasksRequest)(nil),           // 19: fanfold.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),          // 20: fanfold.v1.ListTasksResponse
+	(*TaskStatus)(nil),                 // 21: fanfold.v1.TaskStatus
+	(*WatchJobRequest)(nil),            // 22: fanfold.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),           // 23: fanfold.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),           // 24: fanfold.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 25: fanfold.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),            // 26: fanfold.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 27: fanfold.v1.RetryJobResponse
+	(*StartJobRequest)(nil),            // 28: fanfold.v1.StartJobRequest
+	(*StartJobResponse)(nil),           // 29: fanfold.v1.StartJobResponse
+	(*PurgeJobRequest)(nil),            // 30: fanfold.v1.PurgeJobRequest
+	(*PurgeJobResponse)(nil),           // 31: fanfold.v1.PurgeJobResponse
+	(*PutChunkRequest)(nil),            // 32: fanfold.v1.PutChunkRequest
+	(*PutChunkResponse)(nil),           // 33: fanfold.v1.PutChunkResponse
+	(*ReadValueRequest)(nil),           // 34: fanfold.v1.ReadValueRequest
+	(*ReadValueResponse)(nil),          // 35: fanfold.v1.ReadValueResponse
+	(*Task)(nil),                       // 36: fanfold.v1.Task
+	(*WorkRequest)(nil),                // 37: fanfold.v1.WorkRequest
+	(*PollWorkRequest)(nil),            // 38: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 39: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 40: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 41: fanfold.v1.Hello
+	(*QueueSlots)(nil),                 // 42: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 43: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 44: fanfold.v1.Report
+	(*Failure)(nil),                    // 45: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 46: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 47: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 48: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 49: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 50: fanfold.v1.Revoke
+	(*JournalWrite)(nil),               // 51: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 52: fanfold.v1.JournalRecord
+	(*JournalRef)(nil),                 // 53: fanfold.v1.JournalRef
+	(*ListWorkersRequest)(nil),         // 54: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 55: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 56: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 57: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 58: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 59: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 60: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 61: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 62: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 63: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 64: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 65: fanfold.v1.ReleasedTask
+	(*NodeSafeguards)(nil),             // 66: fanfold.v1.NodeSafeguards
+	(*StoredData)(nil),                 // 67: fanfold.v1.StoredData
+	(*Node)(nil),                       // 68: fanfold.v1.Node
+	(*Counters)(nil),                   // 69: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 70: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 71: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 72: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 73: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 74: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 75: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 76: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 77: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 78: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 79: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 80: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 81: fanfold.v1.NodeHashResponse
+	nil,                                // 82: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 83: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 84: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 85: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 86: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 87: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 88: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 89: fanfold.v1.TaskError
+	(Consistency)(0),                   // 90: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 91: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 92: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 93: fanfold.v1.Activity
+	(*Progress)(nil),                   // 94: fanfold.v1.Progress
+	(*Fence)(nil),                      // 95: fanfold.v1.Fence
+	(*ListShownResponse)(nil),          // 96: fanfold.v1.ListShownResponse
+	(*LogLine)(nil),                    // 97: fanfold.v1.LogLine
+	(*Value)(nil),                      // 98: fanfold.v1.Value
+	(*JournalStep)(nil),                // 99: fanfold.v1.JournalStep
+	(*JournalExcerpt)(nil),             // 100: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 101: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 102: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 103: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 104: fanfold.v1.Queue
+	(*ListJobsRequest)(nil),            // 105: fanfold.v1.ListJobsRequest
+	(*CountJobsRequest)(nil),           // 106: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 107: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 108: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 109: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 110: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 111: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 112: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 113: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 114: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 115: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 116: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 117: fanfold.v1.RollJobsRequest
+	(*AnnounceWorkflowsRequest)(nil),   // 118: fanfold.v1.AnnounceWorkflowsRequest
+	(*ListWorkflowsRequest)(nil),       // 119: fanfold.v1.ListWorkflowsRequest
+	(*GetWorkflowRequest)(nil),         // 120: fanfold.v1.GetWorkflowRequest
+	(*DescribeSignalRequest)(nil),      // 121: fanfold.v1.DescribeSignalRequest
+	(*DeleteWorkflowRequest)(nil),      // 122: fanfold.v1.DeleteWorkflowRequest
+	(*ListVersionsRequest)(nil),        // 123: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 124: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 125: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 126: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 127: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 128: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 129: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 130: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 131: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 132: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 133: fanfold.v1.PurgeQueueRequest
+	(*DeleteQueueRequest)(nil),         // 134: fanfold.v1.DeleteQueueRequest
+	(*ListLimitsRequest)(nil),          // 135: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 136: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 137: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 138: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 139: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 140: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 141: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 142: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 143: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 144: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 145: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 146: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 147: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 148: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 149: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 150: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 151: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 152: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 153: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 154: fanfold.v1.ListRedrivesRequest
+	(*StartBulkRequest)(nil),           // 155: fanfold.v1.StartBulkRequest
+	(*PreviewBulkRequest)(nil),         // 156: fanfold.v1.PreviewBulkRequest
+	(*ListBulksRequest)(nil),           // 157: fanfold.v1.ListBulksRequest
+	(*DiscardJobRequest)(nil),          // 158: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 159: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 160: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 161: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 162: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 163: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 164: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 165: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 166: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 167: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 168: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 169: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 170: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 171: fanfold.v1.ReplayDeliveryRequest
+	(*RetryDeliveriesNowRequest)(nil),  // 172: fanfold.v1.RetryDeliveriesNowRequest
+	(*SaveTaskRequest)(nil),            // 173: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 174: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 175: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 176: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 177: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 178: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 179: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 180: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 181: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 182: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 183: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 184: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 185: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 186: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 187: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 188: fanfold.v1.DeleteNamespaceRequest
+	(*PurgeRepliesRequest)(nil),        // 189: fanfold.v1.PurgeRepliesRequest
+	(*CountJobsResponse)(nil),          // 190: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 191: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 192: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 193: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 194: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 195: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 196: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 197: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 198: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 199: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 200: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 201: fanfold.v1.RollJobsResponse
+	(*AnnounceWorkflowsResponse)(nil),  // 202: fanfold.v1.AnnounceWorkflowsResponse
+	(*ListWorkflowsResponse)(nil),      // 203: fanfold.v1.ListWorkflowsResponse
+	(*GetWorkflowResponse)(nil),        // 204: fanfold.v1.GetWorkflowResponse
+	(*DescribeSignalResponse)(nil),     // 205: fanfold.v1.DescribeSignalResponse
+	(*DeleteWorkflowResponse)(nil),     // 206: fanfold.v1.DeleteWorkflowResponse
+	(*ListVersionsResponse)(nil),       // 207: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 208: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 209: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 210: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 211: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 212: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 213: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 214: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 215: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 216: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 217: fanfold.v1.PurgeQueueResponse
+	(*DeleteQueueResponse)(nil),        // 218: fanfold.v1.DeleteQueueResponse
+	(*ListLimitsResponse)(nil),         // 219: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 220: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 221: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 222: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 223: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 224: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 225: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 226: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 227: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 228: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 229: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 230: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 231: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 232: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 233: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 234: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 235: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 236: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 237: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 238: fanfold.v1.ListRedrivesResponse
+	(*StartBulkResponse)(nil),          // 239: fanfold.v1.StartBulkResponse
+	(*PreviewBulkResponse)(nil),        // 240: fanfold.v1.PreviewBulkResponse
+	(*ListBulksResponse)(nil),          // 241: fanfold.v1.ListBulksResponse
+	(*DiscardJobResponse)(nil),         // 242: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 243: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 244: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 245: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 246: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 247: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 248: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 249: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 250: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 251: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 252: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 253: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 254: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 255: fanfold.v1.ReplayDeliveryResponse
+	(*RetryDeliveriesNowResponse)(nil), // 256: fanfold.v1.RetryDeliveriesNowResponse
+	(*SaveTaskResponse)(nil),           // 257: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 258: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 259: fanfold.v1.KnownJobsResponse
+	(*ListSavedResponse)(nil),          // 260: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 261: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 262: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 263: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 264: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 265: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 266: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 267: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 268: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 269: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 270: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 271: fanfold.v1.DeleteNamespaceResponse
+	(*PurgeRepliesResponse)(nil),       // 272: fanfold.v1.PurgeRepliesResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	86,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	87,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	87,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	88,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	88,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
-	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	87,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	88,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	88,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	89,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	89,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
+	88,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	89,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	89,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	90,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	90,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	88,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
-	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	81,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
-	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	91,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	82,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	92,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	88,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	93,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	94,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	12,  // 23: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	89,  // 24: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	20,  // 25: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	88,  // 26: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	93,  // 27: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	94,  // 28: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
-	12,  // 29: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	95,  // 30: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
-	35,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	52,  // 32: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	89,  // 33: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	40,  // 34: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	43,  // 35: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	93,  // 36: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	41,  // 37: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	39,  // 38: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	50,  // 39: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	41,  // 40: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
-	40,  // 41: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	94,  // 42: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	36,  // 43: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	94,  // 44: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	94,  // 45: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	94,  // 46: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	35,  // 47: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	96,  // 48: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	94,  // 49: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	41,  // 50: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 51: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	83,  // 52: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	94,  // 53: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	35,  // 54: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	97,  // 55: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	44,  // 56: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 57: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	98,  // 58: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
-	88,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	51,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	46,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	47,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	48,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	49,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	94,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	94,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	35,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	84,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	99,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	94,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	94,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	94,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	35,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	51,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	97,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	100, // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	97,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	88,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	101, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	100, // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	89,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	55,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	85,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	102, // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	89,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	103, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	67,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	68,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	59,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	60,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	63,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	64,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	62,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	65,  // 100: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
-	66,  // 101: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
-	0,   // 102: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 103: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 104: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	10,  // 105: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	15,  // 106: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
-	104, // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	105, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	106, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	107, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	108, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	18,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	109, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	110, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	111, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	112, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	113, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	114, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	115, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	116, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	117, // 125: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
-	118, // 126: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
-	119, // 127: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
-	120, // 128: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
-	121, // 129: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
-	122, // 130: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	123, // 131: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	124, // 132: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	8,   // 133: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	125, // 134: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 135: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 136: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 137: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 138: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 139: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 140: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 141: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	53,  // 142: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	56,  // 143: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	58,  // 144: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	69,  // 145: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	71,  // 146: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	73,  // 147: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	75,  // 148: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	77,  // 149: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	79,  // 150: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	126, // 151: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	127, // 152: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	128, // 153: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	129, // 154: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	130, // 155: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	131, // 156: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	132, // 157: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	133, // 158: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
-	134, // 159: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	135, // 160: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	136, // 161: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	137, // 162: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	138, // 163: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	139, // 164: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	140, // 165: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	141, // 166: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	142, // 167: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	143, // 168: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	144, // 169: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	145, // 170: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	146, // 171: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	147, // 172: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	148, // 173: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	149, // 174: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	150, // 175: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	151, // 176: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	152, // 177: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	153, // 178: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	154, // 179: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
-	155, // 180: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
-	156, // 181: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
-	157, // 182: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	158, // 183: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	159, // 184: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	160, // 185: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	161, // 186: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	162, // 187: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	163, // 188: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	164, // 189: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	165, // 190: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	166, // 191: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	167, // 192: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	168, // 193: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	169, // 194: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	170, // 195: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	171, // 196: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
-	172, // 197: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	173, // 198: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	174, // 199: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	175, // 200: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	176, // 201: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	177, // 202: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	178, // 203: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	179, // 204: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	180, // 205: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	181, // 206: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	182, // 207: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	183, // 208: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	184, // 209: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	185, // 210: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	186, // 211: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	187, // 212: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	188, // 213: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
-	1,   // 214: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 215: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 216: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	11,  // 217: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	16,  // 218: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
-	17,  // 219: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	189, // 220: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	190, // 221: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	191, // 222: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	192, // 223: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	19,  // 224: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 225: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 226: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 227: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	193, // 228: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 229: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	194, // 230: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	195, // 231: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	196, // 232: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	197, // 233: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	198, // 234: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	199, // 235: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	200, // 236: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	201, // 237: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
-	202, // 238: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
-	203, // 239: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
-	204, // 240: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
-	205, // 241: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
-	206, // 242: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	207, // 243: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	208, // 244: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	9,   // 245: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	209, // 246: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 247: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 248: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 249: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 250: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 251: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 252: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 253: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	54,  // 254: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	57,  // 255: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	61,  // 256: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	70,  // 257: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	72,  // 258: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	74,  // 259: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	76,  // 260: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	78,  // 261: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	80,  // 262: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	210, // 263: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	211, // 264: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	212, // 265: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	213, // 266: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	214, // 267: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	215, // 268: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	216, // 269: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	217, // 270: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
-	218, // 271: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	219, // 272: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	220, // 273: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	221, // 274: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	222, // 275: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	223, // 276: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	224, // 277: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	225, // 278: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	226, // 279: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	227, // 280: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	228, // 281: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	229, // 282: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	230, // 283: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	231, // 284: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	232, // 285: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	233, // 286: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	234, // 287: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	235, // 288: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	236, // 289: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	237, // 290: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	238, // 291: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
-	239, // 292: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
-	240, // 293: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
-	241, // 294: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	242, // 295: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	243, // 296: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	244, // 297: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	245, // 298: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	246, // 299: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	247, // 300: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	248, // 301: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	249, // 302: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	250, // 303: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	251, // 304: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	252, // 305: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	253, // 306: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	254, // 307: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	255, // 308: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
-	256, // 309: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	257, // 310: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	258, // 311: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	95,  // 312: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	259, // 313: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	260, // 314: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	261, // 315: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	262, // 316: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	263, // 317: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	264, // 318: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	265, // 319: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	266, // 320: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	267, // 321: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	268, // 322: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	269, // 323: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	270, // 324: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	271, // 325: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
-	214, // [214:326] is the sub-list for method output_type
-	102, // [102:214] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	91,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	89,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
+	82,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
+	92,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	83,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	93,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	13,  // 20: fanfold.v1.JobStatus.not_compensated:type_name -> fanfold.v1.UncompensatedTask
+	89,  // 21: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	94,  // 22: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	95,  // 23: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	12,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
+	90,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	21,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	89,  // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	94,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	95,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	12,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
+	96,  // 31: fanfold.v1.WatchJobResponse.view:type_name -> fanfold.v1.ListShownResponse
+	36,  // 32: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	53,  // 33: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	90,  // 34: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	41,  // 35: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	44,  // 36: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	94,  // 37: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	42,  // 38: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	40,  // 39: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	51,  // 40: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	42,  // 41: fanfold.v1.WorkRequest.slots:type_name -> fanfold.v1.QueueSlots
+	41,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	95,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	37,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	95,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	95,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	95,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	36,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	97,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	95,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	42,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	43,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	84,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	95,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	36,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	98,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	45,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	99,  // 59: fanfold.v1.Report.begun:type_name -> fanfold.v1.JournalStep
+	89,  // 60: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	52,  // 61: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	47,  // 62: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	48,  // 63: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	49,  // 64: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	50,  // 65: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	95,  // 66: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	95,  // 67: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	36,  // 68: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	85,  // 69: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 70: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	100, // 71: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	95,  // 72: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	95,  // 73: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	95,  // 74: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	36,  // 75: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	52,  // 76: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 77: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	98,  // 78: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	101, // 79: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	98,  // 80: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	89,  // 81: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	102, // 82: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	101, // 83: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	90,  // 84: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	56,  // 85: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	42,  // 86: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 87: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	43,  // 88: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	86,  // 89: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	42,  // 90: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	103, // 91: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	90,  // 92: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	104, // 93: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	68,  // 94: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	69,  // 95: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	60,  // 96: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	61,  // 97: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	64,  // 98: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	65,  // 99: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	63,  // 100: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	66,  // 101: fanfold.v1.ClusterStatusResponse.safeguards:type_name -> fanfold.v1.NodeSafeguards
+	67,  // 102: fanfold.v1.ClusterStatusResponse.largest:type_name -> fanfold.v1.StoredData
+	0,   // 103: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 104: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 105: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 106: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 107: fanfold.v1.Fanfold.FindJob:input_type -> fanfold.v1.FindJobRequest
+	105, // 108: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	106, // 109: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	107, // 110: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	108, // 111: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	109, // 112: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	19,  // 113: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	22,  // 114: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	24,  // 115: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	26,  // 116: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	110, // 117: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	28,  // 118: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	111, // 119: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	112, // 120: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	113, // 121: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	114, // 122: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	115, // 123: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	116, // 124: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	117, // 125: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	118, // 126: fanfold.v1.Fanfold.AnnounceWorkflows:input_type -> fanfold.v1.AnnounceWorkflowsRequest
+	119, // 127: fanfold.v1.Fanfold.ListWorkflows:input_type -> fanfold.v1.ListWorkflowsRequest
+	120, // 128: fanfold.v1.Fanfold.GetWorkflow:input_type -> fanfold.v1.GetWorkflowRequest
+	121, // 129: fanfold.v1.Fanfold.DescribeSignal:input_type -> fanfold.v1.DescribeSignalRequest
+	122, // 130: fanfold.v1.Fanfold.DeleteWorkflow:input_type -> fanfold.v1.DeleteWorkflowRequest
+	123, // 131: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	124, // 132: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	125, // 133: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 134: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	126, // 135: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	30,  // 136: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	32,  // 137: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	34,  // 138: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	37,  // 139: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	38,  // 140: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	39,  // 141: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 142: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	54,  // 143: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	57,  // 144: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	59,  // 145: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	70,  // 146: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	72,  // 147: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	74,  // 148: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	76,  // 149: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	78,  // 150: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	80,  // 151: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	127, // 152: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	128, // 153: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	129, // 154: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	130, // 155: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	131, // 156: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	132, // 157: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	133, // 158: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	134, // 159: fanfold.v1.Fanfold.DeleteQueue:input_type -> fanfold.v1.DeleteQueueRequest
+	135, // 160: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	136, // 161: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	137, // 162: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	138, // 163: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	139, // 164: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	140, // 165: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	141, // 166: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	142, // 167: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	143, // 168: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	144, // 169: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	145, // 170: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	146, // 171: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	147, // 172: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	148, // 173: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	149, // 174: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	150, // 175: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	151, // 176: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	152, // 177: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	153, // 178: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	154, // 179: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	155, // 180: fanfold.v1.Fanfold.StartBulk:input_type -> fanfold.v1.StartBulkRequest
+	156, // 181: fanfold.v1.Fanfold.PreviewBulk:input_type -> fanfold.v1.PreviewBulkRequest
+	157, // 182: fanfold.v1.Fanfold.ListBulks:input_type -> fanfold.v1.ListBulksRequest
+	158, // 183: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	159, // 184: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	160, // 185: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	161, // 186: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	162, // 187: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	163, // 188: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	164, // 189: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	165, // 190: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	166, // 191: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	167, // 192: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	168, // 193: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	169, // 194: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	170, // 195: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	171, // 196: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	172, // 197: fanfold.v1.Fanfold.RetryDeliveriesNow:input_type -> fanfold.v1.RetryDeliveriesNowRequest
+	173, // 198: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	174, // 199: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	175, // 200: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	176, // 201: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	177, // 202: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	178, // 203: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	179, // 204: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	180, // 205: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	181, // 206: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	182, // 207: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	183, // 208: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	184, // 209: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	185, // 210: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	186, // 211: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	187, // 212: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	188, // 213: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	189, // 214: fanfold.v1.Fanfold.PurgeReplies:input_type -> fanfold.v1.PurgeRepliesRequest
+	1,   // 215: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 216: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 217: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 218: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 219: fanfold.v1.Fanfold.FindJob:output_type -> fanfold.v1.FindJobResponse
+	18,  // 220: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	190, // 221: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	191, // 222: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	192, // 223: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	193, // 224: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	20,  // 225: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	23,  // 226: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	25,  // 227: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	27,  // 228: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	194, // 229: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	29,  // 230: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	195, // 231: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	196, // 232: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	197, // 233: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	198, // 234: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	199, // 235: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	200, // 236: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	201, // 237: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	202, // 238: fanfold.v1.Fanfold.AnnounceWorkflows:output_type -> fanfold.v1.AnnounceWorkflowsResponse
+	203, // 239: fanfold.v1.Fanfold.ListWorkflows:output_type -> fanfold.v1.ListWorkflowsResponse
+	204, // 240: fanfold.v1.Fanfold.GetWorkflow:output_type -> fanfold.v1.GetWorkflowResponse
+	205, // 241: fanfold.v1.Fanfold.DescribeSignal:output_type -> fanfold.v1.DescribeSignalResponse
+	206, // 242: fanfold.v1.Fanfold.DeleteWorkflow:output_type -> fanfold.v1.DeleteWorkflowResponse
+	207, // 243: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	208, // 244: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	209, // 245: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 246: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	210, // 247: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	31,  // 248: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	33,  // 249: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	35,  // 250: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	46,  // 251: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	46,  // 252: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	46,  // 253: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 254: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	55,  // 255: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	58,  // 256: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	62,  // 257: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	71,  // 258: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	73,  // 259: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	75,  // 260: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	77,  // 261: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	79,  // 262: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	81,  // 263: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	211, // 264: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	212, // 265: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	213, // 266: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	214, // 267: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	215, // 268: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	216, // 269: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	217, // 270: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	218, // 271: fanfold.v1.Fanfold.DeleteQueue:output_type -> fanfold.v1.DeleteQueueResponse
+	219, // 272: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	220, // 273: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	221, // 274: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	222, // 275: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	223, // 276: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	224, // 277: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	225, // 278: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	226, // 279: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	227, // 280: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	228, // 281: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	229, // 282: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	230, // 283: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	231, // 284: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	232, // 285: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	233, // 286: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	234, // 287: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	235, // 288: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	236, // 289: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	237, // 290: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	238, // 291: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	239, // 292: fanfold.v1.Fanfold.StartBulk:output_type -> fanfold.v1.StartBulkResponse
+	240, // 293: fanfold.v1.Fanfold.PreviewBulk:output_type -> fanfold.v1.PreviewBulkResponse
+	241, // 294: fanfold.v1.Fanfold.ListBulks:output_type -> fanfold.v1.ListBulksResponse
+	242, // 295: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	243, // 296: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	244, // 297: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	245, // 298: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	246, // 299: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	247, // 300: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	248, // 301: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	249, // 302: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	250, // 303: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	251, // 304: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	252, // 305: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	253, // 306: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	254, // 307: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	255, // 308: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	256, // 309: fanfold.v1.Fanfold.RetryDeliveriesNow:output_type -> fanfold.v1.RetryDeliveriesNowResponse
+	257, // 310: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	258, // 311: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	259, // 312: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	96,  // 313: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	260, // 314: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	261, // 315: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	262, // 316: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	263, // 317: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	264, // 318: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	265, // 319: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	266, // 320: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	267, // 321: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	268, // 322: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	269, // 323: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	270, // 324: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	271, // 325: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	272, // 326: fanfold.v1.Fanfold.PurgeReplies:output_type -> fanfold.v1.PurgeRepliesResponse
+	215, // [215:327] is the sub-list for method output_type
+	103, // [103:215] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -8649,7 +8755,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_webhooks_proto_init()
 	file_v1_workflows_proto_init()
 	file_v1_schedules_proto_init()
-	file_v1_fanfold_proto_msgTypes[33].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[34].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),
 		(*ReadValueRequest_Result)(nil),
 		(*ReadValueRequest_Step)(nil),
@@ -8657,7 +8763,7 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Graph)(nil),
 		(*ReadValueRequest_Journal)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[43].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[44].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
@@ -8668,7 +8774,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   86,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

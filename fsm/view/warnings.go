@@ -1,0 +1,16 @@
+package view
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Warnings returns what an operator should check about a job, for display, or ErrNotFound.
+func (v View) Warnings(id record.JobID) (warnings []string, err error) {
+	defer record.Catch(&err)
+	j := job.ReadJob(v.Disk, id)
+	if j == nil {
+		return nil, job.ErrNotFound
+	}
+	return warnings, nil
+}
