@@ -209,6 +209,10 @@ type Options struct {
 	// AtMostOnce makes a task fail instead of running again, whatever has ended its attempt: an error,
 	// a crash or a shutdown. It overrides Retry and CopySlow. Requires cluster version 7.
 	AtMostOnce bool `json:"at_most_once,omitempty"`
+	// UndoUncertain extends the step's Undo to every task that may have had an effect without
+	// succeeding: one that ran out of attempts, and one that the job continues without. Requires
+	// cluster version 9.
+	UndoUncertain bool `json:"undo_uncertain,omitempty"`
 }
 
 // Retry is a retry policy in integers, so that every replica computes the same delay.

@@ -18,6 +18,9 @@ func (c *checker) options(s *Step) {
 		c.addf("max_parallel is for a map or fold: leave it out")
 	}
 	c.within("tolerate_milli", int64(o.TolerateMilli), 0, 1000)
+	if o.UndoUncertain && s.Undo == nil {
+		c.addf("undo_uncertain applies only to a step whose task has a compensation")
+	}
 	c.childOptions(s)
 	child := s.Child() && !c.version4
 	each := s.Kind == StepMap || child && s.Kind == StepJobs

@@ -78,6 +78,8 @@ var fieldsSince = map[string]uint32{
 	"as": 6, "durable": 6, "partition_as": 6, "lock_by": 6, "lock_scope": 6,
 
 	"at_most_once": 7,
+
+	"undo_uncertain": 9,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"
@@ -92,6 +94,9 @@ func Version5Error(data []byte) error { return olderError(data, 5) }
 
 // Version6Error is Version4Error for release 0.4, and for clusters below version 7.
 func Version6Error(data []byte) error { return olderError(data, 6) }
+
+// Version8Error is Version4Error for releases 0.5 and 0.6, and for clusters below version 9.
+func Version8Error(data []byte) error { return olderError(data, 8) }
 
 // olderError decodes a graph as the release of an older cluster version. It renames the later
 // fields, so that encoding/json rejects them at the same point, and restores the names in the

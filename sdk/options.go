@@ -166,6 +166,19 @@ func NoRetry() AnyOption { return Retry(RetryPolicy{MaxAttempts: 1}) }
 // have this option, but the tasks that it calls can. It requires cluster version 7.
 func AtMostOnce() AnyOption { return func(s *settings) { s.options.AtMostOnce = true } }
 
+// UndoUncertain makes a step compensate every task that may have had an effect without succeeding.
+// The step's task must come from [WithUndo]. Give the option to [Then], [Each], their variants or
+// durable.Call. It adds two cases, which are otherwise only listed as not compensated:
+//
+//   - The task ran out of attempts, or failed permanently after an earlier attempt. Any of its errors
+//     may have been a lost response.
+//   - The job continues without the task: [ThenSettled] or [Tolerate] catches its failure, or [Need]
+//     has enough results. It is compensated as soon as its step has finished.
+//
+// Leave it out where such an effect must stay: in a quorum write, or if an order ships although its
+// payment has timed out. It requires cluster version 9.
+func UndoUncertain() AnyOption { return func(s *settings) { s.options.UndoUncertain = true } }
+
 func (p RetryPolicy) convert(s *settings) dag.Retry {
 	if p.MaxAttempts < 0 || p.MaxAttempts > 10_000 {
 		s.fail("Retry: MaxAttempts %d is not between 1 and 10,000 (0: default 25)", p.MaxAttempts)

@@ -399,6 +399,7 @@ func (sub *submitSettings) overridden(graph []byte) ([]byte, error) {
 // everyOption has a nonzero value in each field that a submit option can set.
 var everyOption = dag.Options{
 	Queue: "-", Priority: 1, PartitionBy: "/", TimeoutMS: 1, HardTimeoutMS: 1, HeartbeatMS: 1, QueueWaitMS: 1, AtMostOnce: true,
+	UndoUncertain: true,
 	Retry: dag.Retry{MaxAttempts: 1, CrashLimit: 1, FirstMS: 1, FactorMilli: 1000, CapMS: 1, JitterPercent: 1, DeadlineMS: 1,
 		PermanentOn: []string{"-"}, DiscardOn: []string{"-"}},
 }

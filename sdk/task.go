@@ -331,8 +331,8 @@ func (c *taskCore) announced() string {
 type Undo[In, Out any] struct {
 	// In is the input of the compensated task.
 	In In `json:"in"`
-	// Out is its result. It is nil if the outcome is unknown, because the task was canceled, timed
-	// out or lost its worker.
+	// Out is its result. It is nil if the outcome is unknown, as when the task timed out, lost its
+	// worker, or was canceled during or between attempts. It may then have had no effect at all.
 	Out *Out `json:"out,omitempty"`
 	// Key is the idempotency key ([Key]) that the task had. Use it to look up an unknown outcome.
 	Key string `json:"key"`
@@ -356,6 +356,7 @@ func (u *compensation) step() *dag.Undo {
 // When the job fails, is canceled or times out, a compensation job runs undo for every step and map
 // item that succeeded or has an unknown outcome, in reverse order. That includes the steps of child
 // jobs. The losing branches of a race ([FirstOf]) are compensated as soon as the race is decided.
+// Most steps should also have the option [UndoUncertain].
 //
 // undo is retried under its own retry policy. If it fails for good, the compensation job enters the
 // dead-letter queue; retrying that job resumes the compensation.

@@ -40,6 +40,9 @@ func newBuilder(name string, opts []WorkflowOption, at string) *builder {
 	for _, o := range opts {
 		o.workflowOption(&b.defaults)
 	}
+	if b.defaults.options.UndoUncertain { // it would not reach the steps of child jobs
+		b.fail(at, "UndoUncertain is not an option of a workflow: give it to each step that has a compensation")
+	}
 	b.failAll(at, b.defaults.errs)
 	b.defaults.errs = nil
 	return b

@@ -156,6 +156,7 @@ func overlay(o *dag.Options, defaults, given dag.Options) {
 	pick(&o.HardTimeoutMS, defaults.HardTimeoutMS, given.HardTimeoutMS)
 	pick(&o.HeartbeatMS, defaults.HeartbeatMS, given.HeartbeatMS)
 	pick(&o.AtMostOnce, defaults.AtMostOnce, given.AtMostOnce)
+	pick(&o.UndoUncertain, false, given.UndoUncertain)
 	pick(&o.Retry, defaults.Retry, given.Retry)
 }
 

@@ -110,6 +110,9 @@ func readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error)
 		if err := convert.AddActivity(res.GetJob(), v, id, "", ""); err != nil {
 			return nil, err
 		}
+		if err := convert.AddWarnings(res.GetJob(), v, id); err != nil {
+			return nil, err
+		}
 	}
 	if q.GetWithResult() && j.State.Ended() {
 		res.Result, err = convert.JobResult(v, j)

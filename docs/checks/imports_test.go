@@ -57,7 +57,7 @@ var kernelOrder = [][]string{
 	{"fsm/internal/pool", "fsm/internal/trial"},
 	{"fsm/internal/dispatch", "fsm/internal/job"},
 	{"fsm/internal/txn"},
-	{"fsm/internal/payload"},
+	{"fsm/internal/payload", "fsm/internal/uncertain"},
 	{"fsm/internal/lease"},
 	{"fsm/internal/workflow"},
 	{"fsm/internal/worker"},

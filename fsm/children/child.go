@@ -111,7 +111,10 @@ func (t Tx) tooNew(plan []byte) bool {
 	if !t.Since(meta.VersionTypedValues) {
 		return dag.Version5Error(plan) != nil
 	}
-	return !t.Since(meta.VersionAtMostOnce) && dag.Version6Error(plan) != nil
+	if !t.Since(meta.VersionAtMostOnce) {
+		return dag.Version6Error(plan) != nil
+	}
+	return !t.Since(meta.VersionUnknownOutcomes) && dag.Version8Error(plan) != nil
 }
 
 // withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan

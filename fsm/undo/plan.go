@@ -16,19 +16,28 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// plan returns the graph and the input of a compensation job. If lost is nil, it compensates the
-// whole job; otherwise only the losers of a race, for which lost[i] is true. The graph is nil if
-// there is nothing to do.
+// scope is what a compensation job covers. The zero value is the whole job.
+type scope struct {
+	steps         []bool // by step; nil: all steps, and then the finally steps
+	uncertainOnly bool   // the tasks that have succeeded are left out
+}
+
+func (s scope) partial() bool { return s.steps != nil }
+
+func (s scope) covers(step int) bool { return s.steps == nil || s.steps[step] }
+
+// plan returns the graph and the input of a compensation job. The graph is nil if there is nothing
+// to do.
 //
 // The graph is a chain in the reverse order of the job's steps, followed by the job's finally
 // steps. Each step has the name of the original step.
-func (t Tx) plan(j *job.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
+func (t Tx) plan(j *job.Job, of scope) (graph *dag.Graph, input []byte, err error) {
 	b := dag.NewBuilder(refusal.Truncate(j.Plan.Graph.Name, dag.MaxName-len(job.CompensationSuffix)) + job.CompensationSuffix)
 	doc := &jsonList{}
 	last := []string(nil)
 	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
 		s := j.Plan.Steps[i].Step
-		if !s.Compensable() || j.Steps[i].Compensated() || lost != nil && !lost[i] {
+		if !s.Compensable() || j.Steps[i].Compensated() || !of.covers(i) {
 			continue
 		}
 		if s.Function() {
@@ -40,7 +49,7 @@ func (t Tx) plan(j *job.Job, lost []bool) (graph *dag.Graph, input []byte, err e
 		case s.Child():
 			added, err = t.addChildren(j, uint32(i), doc)
 		case s.Kind == dag.StepMap:
-			added, err = t.addItems(j, uint32(i), doc)
+			added, err = t.addItems(j, uint32(i), of, doc)
 		default:
 			added, err = t.addTask(j, uint32(i), doc)
 		}
@@ -49,7 +58,7 @@ func (t Tx) plan(j *job.Job, lost []bool) (graph *dag.Graph, input []byte, err e
 			last = []string{s.Name}
 		}
 	}
-	if err == nil && lost == nil {
+	if err == nil && !of.partial() {
 		err = t.addFinally(j, b, doc, last)
 	}
 	if err != nil || doc.n == 0 {
@@ -164,24 +173,15 @@ func (t Tx) write(j *job.Job, ref record.TaskRef, undone uint32, in []byte, know
 			return err
 		}
 	}
-	return doc.writeTask(in, out, idempotencyKey(j, ref, undone))
-}
-
-// idempotencyKey returns the value that sdk.Key returned to the task that is being compensated.
-func idempotencyKey(j *job.Job, ref record.TaskRef, undone uint32) string {
-	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
-	if undone > 0 {
-		name += "/" + strconv.Itoa(int(undone))
-	}
-	return name
+	return doc.writeTask(in, out, job.IdempotencyKey(ref, j.Plan.Steps[ref.Step].Step.Name, undone))
 }
 
 // addItems appends to doc the compensation inputs of the map items that may have had an effect.
-func (t Tx) addItems(j *job.Job, i uint32, doc *jsonList) (began bool, err error) {
+func (t Tx) addItems(j *job.Job, i uint32, of scope, doc *jsonList) (began bool, err error) {
 	list, undone := &jsonList{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
 	broken := workflow.EachStartedItem(t.Core(), j, i, func(ref record.TaskRef, item []byte) bool {
 		effect, known := workflow.HadEffect(t.Core(), j, ref)
-		if effect {
+		if effect && !(known && of.uncertainOnly) {
 			list.open()
 			err = t.write(j, ref, undone, item, known, list)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -102,12 +103,20 @@ func (t Tx) JobEnded(j *job.Job) {
 		t.compensationEnded(j)
 		return
 	}
-	if j.State == record.JobSuccess || !j.Plan.Graph.Compensable() {
+	if !j.Plan.Graph.Compensable() {
 		return
 	}
+	if j.State != record.JobSuccess {
+		t.compensateEnded(j)
+	}
+	t.reportUncompensated(j, j.Round == 0)
+}
+
+// compensateEnded starts the compensation of a whole job.
+func (t Tx) compensateEnded(j *job.Job) {
 	u := t.recordOf(j)
 	if !t.Since(meta.VersionNestedSagas) {
-		t.start(j, u, nil)
+		t.start(j, u, scope{})
 		return
 	}
 	t.advance(j, u)
@@ -141,17 +150,31 @@ func (t Tx) advance(j *job.Job, u *job.Compensation) {
 	switch {
 	case u.State != 0:
 	case j.State.Ended() && (j.State != record.JobSuccess || u.Requested):
-		t.start(j, u, nil)
-	case j.Plan.Graph.Races():
-		if lost := workflow.TakeLosers(t.Core(), j); lost != nil {
-			t.start(j, u, lost)
-		}
+		t.start(j, u, scope{})
+	default:
+		t.startPartial(j, u)
 	}
 }
 
-// start creates the compensation job of j. The argument lost is as for plan.
-func (t Tx) start(j *job.Job, u *job.Compensation, lost []bool) {
-	graph, input, err := t.plan(j, lost)
+// startPartial compensates the losers of races, or else the uncertain tasks that the job has
+// continued without.
+func (t Tx) startPartial(j *job.Job, u *job.Compensation) {
+	if j.Plan.Graph.Races() {
+		if lost := workflow.TakeLosers(t.Core(), j); lost != nil {
+			t.start(j, u, scope{steps: lost})
+		}
+	}
+	if u.State != 0 {
+		return
+	}
+	if s, found := t.leftBehind(j); found {
+		t.start(j, u, s)
+	}
+}
+
+// start creates the compensation job of j.
+func (t Tx) start(j *job.Job, u *job.Compensation, s scope) {
+	graph, input, err := t.plan(j, s)
 	if err == nil && graph == nil {
 		return // nothing has had an effect
 	}
@@ -162,7 +185,8 @@ func (t Tx) start(j *job.Job, u *job.Compensation, lost []bool) {
 	}
 	u.State = job.CompensationRunning
 	u.Why = ""
-	u.Partial = lost != nil
+	u.Partial = s.partial()
+	u.UncertainOnly = s.uncertainOnly
 	var stable bool
 	if u.By, stable = submit.StableIDIn(t.Core(), j, "undo", uint64(u.Count)); !stable {
 		u.By = job.DerivedID(t.Wall, cause...)
@@ -231,6 +255,9 @@ func (t Tx) compensationEnded(by *job.Job) {
 		return
 	}
 	t.advance(j, u)
+	if j.State.Ended() {
+		t.reportUncompensated(j, false)
+	}
 	if u.State != job.CompensationRunning {
 		t.release(j, u)
 	}
@@ -244,12 +271,20 @@ func (t Tx) markCompensated(j *job.Job, u *job.Compensation, by *job.Job) {
 		if !ok || step.Kind == dag.StepCompensate && !t.revertedChildren(by, uint32(i)) {
 			continue
 		}
+		if !j.Steps[n].Compensated() { // a function has many steps in by
+			uncertain.Compensated(t.Core(), j, uint32(n))
+		}
+		if u.UncertainOnly && t.keepsResult(j, uint32(n)) {
+			continue
+		}
 		workflow.MarkCompensated(t.Core(), j, u, uint32(n))
 		u.Reverted = u.Reverted || u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
 	}
 	u.State = job.CompensationDone
 	if u.Partial {
-		u.State, u.Partial = 0, false
+		u.State = 0
+		u.Partial = false
+		u.UncertainOnly = false
 	}
 }
 

@@ -27,6 +27,11 @@ var endNames = map[AttemptEnd]string{
 // String returns the name that users see, or "" for an attempt that is still running.
 func (e AttemptEnd) String() string { return endNames[e] }
 
+// Interrupted reports whether the attempt was ended before its handler could tell the outcome.
+func (e AttemptEnd) Interrupted() bool {
+	return e == EndTimeout || e == EndNoHeartbeat || e == EndWorkerLost || e == EndReleased || e == EndCanceled
+}
+
 // Run records who ran an attempt and when.
 type Run struct {
 	Number  uint32 // from 1 in each round; reused after a release or a crash

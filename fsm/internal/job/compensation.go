@@ -3,6 +3,7 @@ package job
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
@@ -43,12 +44,16 @@ type Compensation struct {
 	// on.
 
 	Marked    bool           // compensated steps are marked in their own records
-	Partial   bool           // By compensates the losers of races, not the whole job
+	Partial   bool           // By compensates some steps, such as the losers of races, and not the whole job
 	Requested bool           // the job has succeeded, and its parent wants it compensated
 	Reverted  bool           // compensating the whole job has compensated at least one step
 	Unsettled bool           // the job has ended, and the JobSettled hook has not run yet
 	Count     uint32         // compensation jobs created so far; makes their IDs unique
 	Waiter    record.TaskRef // the step of the parent's compensation job that waits for this one
+
+	// UncertainOnly narrows Partial to the tasks that the job has continued without. It is stored
+	// only if it is set.
+	UncertainOnly bool
 }
 
 // CompensationCount records how often a step was compensated.
@@ -76,6 +81,9 @@ func (u *Compensation) Encode() []byte {
 		e.Raw(u.Waiter.Job[:])
 		e.Uint(uint64(u.Waiter.Step))
 	}
+	if u.UncertainOnly {
+		e.Bool(true)
+	}
 	return e
 }
 
@@ -96,6 +104,7 @@ func DecodeCompensation(b []byte) *Compensation {
 		u.Count = d.U32()
 		copy(u.Waiter.Job[:], d.Raw(len(u.Waiter.Job)))
 		u.Waiter.Step = d.U32()
+		u.UncertainOnly = len(d.B) > 0 && d.Bool()
 	}
 	d.End()
 	return u
@@ -132,6 +141,16 @@ func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
 		}
 	}
 	return before
+}
+
+// IdempotencyKey returns what sdk.Key returns to a task of the named step. generation is the result
+// of TimesUndone.
+func IdempotencyKey(ref record.TaskRef, step string, generation uint32) string {
+	key := fmt.Sprintf("%s/%s/%d", ref.Job, step, ref.Shard)
+	if generation > 0 {
+		key += fmt.Sprintf("/%d", generation)
+	}
+	return key
 }
 
 // compensatedUnmarked reports whether a step was covered by a finished compensation that did not

@@ -18,6 +18,7 @@ type Plan struct {
 	Steps            []StepPlan
 	HasCrashLimitOne bool     // some step has a crash limit of 1
 	Quorums          []uint32 // the races that need more than one value
+	UndoUncertain    []uint32 // the steps with that option
 }
 
 // PlanKey identifies a Plan in the cache.

@@ -67,6 +67,15 @@ func (d Committed) Scan(low, high []byte, f func(key, val []byte) bool) {
 	}
 }
 
+// Ascend calls f for the first limit keys in [low, high), like the method of a transaction.
+func (d Committed) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
+	d.Scan(low, high, func(key, val []byte) bool {
+		f(key, val)
+		limit--
+		return limit != 0
+	})
+}
+
 // ScanTag iterates over all keys with a tag, in order. Key and value are valid only until the next
 // iteration.
 func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -65,7 +66,7 @@ func (a attempt) failStep(h *job.Journal, c *fsmpb.FailTask, catch func(*fsmpb.E
 	}
 	var policy *dag.Retry
 	h.Failing.MaxAttempts = 0
-	if own, err := dag.ParseDefaults(step.Retry); err == nil && !own.Retry.IsZero() {
+	if own, err := worker.ParseOptions(t.Core(), step.Retry); err == nil && !own.Retry.IsZero() {
 		policy = new(own.Retry.WithDefaults())
 		tk.FirstLeaseMS, h.Failing.MaxAttempts = h.Failing.SinceMS, policy.MaxAttempts
 	}
@@ -100,6 +101,7 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 		h.ID = a.fence.Index
 	}
 	a.append(h, w.entries[0])
+	uncertain.StepFailed(a.t.Core(), a.j, a.ref, h.Count)
 	for _, n := range rec.Handles {
 		a.markHandled(n, h.Count)
 	}
@@ -109,4 +111,16 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
 	lease.MakePending(a.t.Core(), a.j, a.ref, tk)
 	return true
+}
+
+// noteRejection is called before a worker's entry e is appended. A worker records a step's permanent
+// error itself, and that error says nothing about the step's earlier attempts.
+func (a attempt) noteRejection(h *job.Journal, e *job.Entry) {
+	if e.Kind != job.EntryStep || e.Err == nil {
+		return
+	}
+	tk := a.task()
+	if h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0 {
+		uncertain.StepFailed(a.t.Core(), a.j, a.ref, h.Count+1)
+	}
 }

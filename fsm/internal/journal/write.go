@@ -12,7 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
@@ -112,6 +114,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		if w.received != nil && w.received[i] != "" {
 			a.finishWithSignal(e, w.received[i])
 		}
+		a.noteRejection(h, e)
 		a.append(h, e)
 		if e.Kind == job.EntryCall {
 			h.Running = append(h.Running, h.Count)
@@ -148,6 +151,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	case a.task().State != record.TaskStarted: // a child job has canceled it, through a key
 	case c.NextInput != nil:
 		a.end()
+		uncertain.FunctionContinued(a.t.Core(), a.j, a.ref.Step, workflow.AttachedAncestors(a.t.Core(), a.j))
 		a.continueAsNew(w.nextInput)
 	case c.Suspend:
 		a.end()

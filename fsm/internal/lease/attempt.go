@@ -5,6 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,7 +22,11 @@ func DescribeAttempt(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.L
 // without limit, and would push the failures out of the history.
 func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
 	StoreAttempt(t, ref, tk, job.Attempt{Run: DescribeAttempt(t, tk, s, l), Fence: f, Why: why, Err: e})
-	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // DescribeAttempt has loaded the job
+	j := t.M.Jobs[l.Ref.Job] // DescribeAttempt has loaded it
+	t.MeterEnd(j, ref, why, l.GrantedMS, 1)
+	if why.Interrupted() {
+		uncertain.Note(t, j, ref, uncertain.Unknown)
+	}
 }
 
 // StoreAttempt appends a to the task's history, which keeps the first attempt and the latest ones,

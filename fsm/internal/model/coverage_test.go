@@ -24,6 +24,7 @@ var notGenerated = map[string]string{
 	"only the cluster creates such steps, which it does in the histories":           "StepKind.compensate",
 	"it only rejects plans, which TestScope_HoldsForPlans in cluster/api covers":    "Options.PlanScope",
 	"packages fsm/internal/journal and sdk/durable have random tests of their own":  "Options.Durable",
+	"the random test in sdk/internal/banktest checks it against a bank":             "Options.UndoUncertain",
 	"the model has no unique keys; TestLock_RandomFamilies in fsm/unique has locks": "Options.LockScope Options.LockBy",
 	"they describe Go types, and the tests of package sdk compare them with Go itself": "Op.as Expr.As Options.PartitionAs " +
 		"As.Path As.Kind As.Zero As.Written As.Strict Member.Exact Member.Except Member.Nullable Member.Quoted Member.Required Member.Default",

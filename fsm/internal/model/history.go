@@ -167,6 +167,7 @@ func (w *world) grant(g *Grant) {
 	t.key = g.Key
 	t.input = input
 	t.state = running
+	t.ran = true
 	t.queueLimit = 0
 	s.began = true
 	t.firstAt = cmp.Or(t.firstAt, w.now)

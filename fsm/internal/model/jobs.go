@@ -147,6 +147,7 @@ type task struct {
 	firstAt, dueAt, queueLimit int64
 	leases                     []*lease
 	unknown                    bool // an attempt ended without a known outcome
+	ran                        bool // it has had a lease
 	saved                      bool
 	fatal                      bool // its death failed the step
 	child                      *job
@@ -422,6 +423,10 @@ func (w *world) stop(s *step) {
 		if (t.state == running || t.state == ready && s.state == active) && t.child != nil && !s.Options.Detached && s.undoes == nil {
 			w.end(t.child, "CANCELED")
 		}
+		queued := t.state == ready && (s.state == active || s.Kind == dag.StepTask)
+		if s.Undo != nil && t.ran && (queued || t.state == backoff) {
+			t.unknown = true
+		}
 		if t.state == running || t.state == backoff {
 			t.unknown = t.unknown || len(t.leases) > 0
 			t.state, t.leases = ready, nil
@@ -495,7 +500,10 @@ func (w *world) retryTimersOf(j *job, timer func(at *int64, fire func())) {
 		for _, t := range s.tasks {
 			if deadline := s.Options.Retry.DeadlineMS; deadline > 0 && !j.paused &&
 				s.state == active && t.state == ready && t.firstAt != 0 {
-				timer(new(t.firstAt+deadline+1), func() { s.die(t) })
+				timer(new(t.firstAt+deadline+1), func() {
+					t.unknown = t.unknown || s.Undo != nil
+					s.die(t)
+				})
 			}
 		}
 	}

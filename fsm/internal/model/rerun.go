@@ -112,6 +112,7 @@ func (w *world) retry(j *job) {
 			if t.state == ready && t.child == nil {
 				t.attempts, t.crashes, t.firstAt = 0, 0, 0
 			}
+			t.ran = t.ran && !s.Options.RunAll  // such items stay dead until their turn comes
 			t.unknown = t.unknown && !s.Finally // a retry lets it run again, even if it is at-most-once
 		}
 		s.state = blocked

@@ -427,6 +427,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		t.state, t.dueAt = backoff, w.now+c.N
 		if policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {
 			t.attempts++
+			t.unknown = t.unknown || s.Undo != nil
 			s.die(t)
 		}
 	case c.Verb == "lost":

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -129,6 +130,7 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 			t.ClearTimer(tk.Due, record.DutyTask, ref)
 			t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
 		}
+		uncertain.Stopped(t, j, ref, tk)
 		tk.Abandon()
 		t.MarkTask(j, ref, tk)
 	})

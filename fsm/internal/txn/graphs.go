@@ -116,6 +116,9 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 		if s.Kind == dag.StepSome && s.Enough() > 1 {
 			p.Quorums = append(p.Quorums, uint32(i))
 		}
+		if s.Options.UndoUncertain {
+			p.UndoUncertain = append(p.UndoUncertain, uint32(i))
+		}
 	}
 	m.Plans.Put(key, p, GraphBytes(g, encoded))
 	return p
@@ -160,6 +163,8 @@ func (t *Tx) StoredGraphError(b []byte, err error) error {
 		return cmp.Or(dag.Version5Error(b), err)
 	case !t.Since(meta.VersionAtMostOnce):
 		return cmp.Or(dag.Version6Error(b), err)
+	case !t.Since(meta.VersionUnknownOutcomes):
+		return cmp.Or(dag.Version8Error(b), err)
 	}
 	return err
 }

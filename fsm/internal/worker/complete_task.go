@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -48,6 +49,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	lease.Drop(t, s, fence, l)
 	tk := t.Task(j, ref)
 	lease.CancelOtherAttempt(t, ref, tk, fence)
+	uncertain.Succeeded(t, j, ref)
 	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.DescribeAttempt(t, tk, s, l)})
 	tk.Attempts++
 	tk.Session = 0

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -54,11 +55,15 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
 	if waitsPastDeadline(t, j, ref, tk, c) {
+		uncertain.Stopped(t, j, ref, tk)
 		dead := t.M.State.Dead
 		failAttempt(t, j, ref, tk, s, fence, l, failedAttempt{why: job.EndError, permanent: true, err: &fsmpb.Error{
 			Type: "fanfold.Timeout", Message: "the task asked to wait beyond its retry deadline",
 		}})
 		return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	}
+	if c.Snooze || c.RateLimitedMs > 0 { // a later rejection says nothing about this attempt
+		uncertain.Note(t, j, ref, uncertain.Failed)
 	}
 	if c.Snooze {
 		t.M.State.Snoozes++
@@ -124,13 +129,18 @@ type failedAttempt struct {
 // discards or kills its task.
 func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, a failedAttempt) {
 	retry := cmp.Or(a.policy, &j.Plan.Steps[ref.Step].Retry)
-	if a.discard || slices.Contains(retry.DiscardOn, a.err.Type) {
+	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
+	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
+	rejected := (permanent || discard) && uncertain.Rejects(a.err)
+	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
+		uncertain.Note(t, j, ref, uncertain.Failed)
+	}
+	if discard {
 		lease.CancelOtherAttempt(t, ref, tk, f)
 		lease.RecordAttempt(t, ref, tk, s, f, l, job.EndDiscarded, a.err)
 		discardTask(t, j, ref, tk, a.err)
 		return
 	}
-	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
 	if permanent {
 		lease.CancelOtherAttempt(t, ref, tk, f)
 	}

@@ -50,21 +50,28 @@ func parseDefaults(t *txn.Tx, c *fsmpb.Announce) (all []dag.Options, r *refusal.
 	for _, d := range c.GetDefaults() {
 		var o dag.Options
 		if string(d.Options) != "{}" {
-			encoded := d.Options
-			if !t.Since(meta.VersionFunctions) {
-				encoded = withoutMembers(encoded, "durable", "partition_as", "lock_by", "lock_scope")
-			}
-			if !t.Since(meta.VersionAtMostOnce) {
-				encoded = withoutMembers(encoded, "at_most_once")
-			}
 			var err error
-			if o, err = dag.ParseDefaults(encoded); err != nil {
+			if o, err = ParseOptions(t, d.Options); err != nil {
 				return nil, refusal.New(refusal.CodeInvalid, "the defaults of task %.255q are invalid: %v", d.Task, err)
 			}
 		}
 		all = append(all, o)
 	}
 	return all, nil
+}
+
+// ParseOptions is dag.ParseDefaults as the release of the cluster's version has it.
+func ParseOptions(t *txn.Tx, encoded []byte) (dag.Options, error) {
+	if !t.Since(meta.VersionFunctions) {
+		encoded = withoutMembers(encoded, "durable", "partition_as", "lock_by", "lock_scope")
+	}
+	if !t.Since(meta.VersionAtMostOnce) {
+		encoded = withoutMembers(encoded, "at_most_once")
+	}
+	if !t.Since(meta.VersionUnknownOutcomes) {
+		encoded = withoutMembers(encoded, "undo_uncertain")
+	}
+	return dag.ParseDefaults(encoded)
 }
 
 // withoutMembers blanks out members of encoded defaults that older releases ignore whatever

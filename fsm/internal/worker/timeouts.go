@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -92,6 +93,7 @@ func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	lease.CountGroupLease(t, j, ref)
 	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
 	lease.StoreAttempt(t, ref, tk, job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
+	uncertain.Stopped(t, j, ref, tk)
 	markDead(t, j, ref, tk, e)
 	return true
 }

@@ -2,12 +2,14 @@ package workflow
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -109,29 +111,49 @@ func HasLeases(t *txn.Tx, id record.JobID) bool {
 	return t.M.HasLeases(id)
 }
 
-// HadEffect reports whether a task may have had side effects. The result known is true if that is
-// certain. A task that succeeded certainly had them. One may have had them if an attempt of the
-// current round was interrupted: it timed out, lost its worker, or was released or canceled. An
-// attempt that returned an error is assumed to have had none.
+// HadEffect reports whether a task has to be treated as having had side effects. The result known
+// is true if that is certain, because it has succeeded.
 func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 	if b := j.ResultOf(t, ref); b != nil {
 		if r := job.DecodeResult(b); !r.Dead {
 			return true, true
 		}
 	}
+	due := uncertain.Due(t, j, ref)
+	if due || j.Plan.Steps[ref.Step].Opts.UndoUncertain { // its history may show attempts that are compensated
+		return due, false
+	}
+	return wasInterrupted(t, j, ref), false
+}
+
+// wasInterrupted reports whether the history of a task has an interrupted attempt in the current
+// round. That covers what has no note in package uncertain: finally steps, and attempts from before
+// meta.VersionUnknownOutcomes.
+func wasInterrupted(t *txn.Tx, j *job.Job, ref record.TaskRef) (interrupted bool) {
 	low := record.KeyAttempts(ref)
 	t.Ascend(low, record.PrefixEnd(low), job.AttemptsKept+1, func(k, v []byte) {
 		if _, n := record.ParseAttempt(k); n == job.StepErrorNumber {
 			return
 		}
-		switch a := job.DecodeAttempt(bytes.Clone(v)); {
-		case a.Round != j.Round:
-		case a.Why == job.EndTimeout, a.Why == job.EndNoHeartbeat, a.Why == job.EndWorkerLost, a.Why == job.EndReleased, a.Why == job.EndCanceled:
-			effect = true
+		if a := job.DecodeAttempt(bytes.Clone(v)); a.Round == j.Round && a.Why.Interrupted() {
+			interrupted = true
 		}
 	})
-	return effect, false
+	return interrupted
 }
+
+// AttachedAncestors iterates over the jobs whose compensation includes that of j, from its parent up.
+func AttachedAncestors(t *txn.Tx, j *job.Job) iter.Seq[*job.Job] {
+	return func(yield func(*job.Job) bool) {
+		p := AttachedParent(t, j)
+		for p != nil && yield(p) {
+			p = AttachedParent(t, p)
+		}
+	}
+}
+
+// compensatesEarly reports whether a job may compensate some of its tasks while it runs.
+func compensatesEarly(j *job.Job) bool { return j.Plan.Graph.Races() || len(j.Plan.UndoUncertain) > 0 }
 
 // EachStartedItem calls f with the input of each item of a map that has started, until f returns
 // false.

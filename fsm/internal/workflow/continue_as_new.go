@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -31,10 +32,14 @@ func continueOrSucceed(t *txn.Tx, j *job.Job) {
 	case err != nil:
 		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain",
 			Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
-	case yes && j.Plan.Graph.Races() && t.Since(meta.VersionNestedSagas) && job.AwaitsCompensation(t, j.ID):
+	case yes && compensatesEarly(j) && t.Since(meta.VersionNestedSagas) && job.AwaitsCompensation(t, j.ID):
 		// The next run would delete the record of what is still to be compensated.
-		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck",
-			Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + job.ReadCompensation(t, j.ID).Why})
+		u := job.ReadCompensation(t, j.ID)
+		message := "the job cannot continue as new, because the compensation of a losing branch is stuck: " + u.Why
+		if u.UncertainOnly {
+			message = "the job cannot continue as new, because the compensation of a task is stuck: " + u.Why
+		}
+		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: message})
 	case yes:
 		continueAsNew(t, j, input)
 	default:
@@ -83,6 +88,9 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 		run.FirstInput = inputSum(t, j)
 	}
 	t.SpendSteps(j)
+	if j.Plan.Graph.Compensable() {
+		uncertain.RunEnded(t, j, AttachedAncestors(t, j))
+	}
 	t.TallyOut(j)
 	consumed := t.Since(meta.VersionPromptAgain) && t.M.Hooks.RunEnded(t, j)
 	keepRun(t, j, run.Number)

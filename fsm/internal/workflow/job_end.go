@@ -29,7 +29,7 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 			left++
 		}
 	}
-	if j.Left > left || g.Races() && t.M.Hooks.LosersPending(t, j) {
+	if j.Left > left || (compensatesEarly(j) && t.M.Hooks.LosersPending(t, j)) {
 		return false
 	}
 	for _, i := range finally {

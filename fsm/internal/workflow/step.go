@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -157,6 +158,9 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 		skipStreams(t, j, i)
 	}
 	advanceRaces(t, j, i)
+	if !j.State.Ended() && uncertain.LeftBehind(t, j, i) {
+		t.M.Hooks.RaceDecided(t, j) // those tasks are compensated like losers
+	}
 	if finishRun(t, j) && !j.State.Ended() {
 		succeed(t, j)
 	}

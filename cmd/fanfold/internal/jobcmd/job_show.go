@@ -111,7 +111,15 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
 		rows.Add("reason", output.Dash(job.GetCancelReason()))
 	}
 	if u := job.GetUndo(); u != nil {
-		rows.Add("compensation", compensationText(u))
+		text := compensationText(u)
+		if u.GetState() == "UNDONE" && len(job.GetNotCompensated()) > 0 {
+			text += ", but INCOMPLETE"
+		}
+		rows.Add("compensation", text)
+	}
+	uncompensatedRows(rows, job)
+	for _, warning := range job.GetWarnings() {
+		rows.Add("warning", warning)
 	}
 	if of := job.GetUndoOf(); of != "" {
 		rows.Add("compensates", "job "+of)
@@ -167,6 +175,31 @@ func compensationText(u *apiv1.UndoStatus) string {
 		return u.GetState() + " by job " + u.GetId() + ", which has only finally steps"
 	}
 	return u.GetState() + " by job " + u.GetId()
+}
+
+// shownUncompensated limits the uncompensated tasks in a table. JSON has all that the node lists.
+const shownUncompensated = 20
+
+// uncompensatedRows adds a row for each task that may have had an effect and was not compensated.
+func uncompensatedRows(rows *output.Rows, job *apiv1.JobStatus) {
+	const label = "not compensated"
+	all := job.GetNotCompensated()
+	for _, task := range all[:min(len(all), shownUncompensated)] {
+		text := "step " + task.GetStep()
+		if task.GetJob() != job.GetId() {
+			text = stepOf(task.GetJob(), task.GetStep())
+		}
+		if key := task.GetKey(); key != "" {
+			text += " (key " + key + ")"
+		}
+		rows.Add(label, text+": "+task.GetReason())
+	}
+	if hidden := len(all) - shownUncompensated; hidden > 0 {
+		rows.Add(label, fmt.Sprintf("%d more, which -o json lists", hidden))
+	}
+	if slices.ContainsFunc(all, (*apiv1.UncompensatedTask).GetMore) {
+		rows.Add(label, "the list is cut: see `fanfold job attempts` and the child jobs for others")
+	}
 }
 
 // stepNote returns the details of a step that have no column: attempt, worker, progress, due time,

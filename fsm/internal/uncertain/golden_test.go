@@ -1,0 +1,27 @@
+package uncertain
+
+import (
+	"encoding/hex"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+func TestGolden_NotesAndReports(t *testing.T) {
+	id := record.JobID{0xaa}
+	tasks := []Task{{Job: id, Step: "s", Key: "k", Outcome: FunctionCaught, More: true}}
+	var got []string
+	for _, b := range [][]byte{keyNotes(id), encodeNote(Failed), encodeNote(Unknown), keyReport(id, id, 7), encodeReport(tasks)} {
+		got = append(got, strings.ReplaceAll(hex.EncodeToString(b), hex.EncodeToString(id[:]), " ID "))
+	}
+	want := []string{"11 ID 756f", "0201", "0202", "11 ID 7775 ID 0000000000000007", "0201 ID 0173016b0301"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the stored bytes have changed (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(tasks, decodeReport(encodeReport(tasks))); diff != "" {
+		t.Error(diff)
+	}
+}

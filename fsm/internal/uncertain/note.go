@@ -1,0 +1,179 @@
+// Package uncertain remembers the tasks that have a compensation and may have had an effect without
+// succeeding, so that each is either compensated or listed as not compensated.
+//
+// The attempt history cannot tell that: it omits snoozes, keeps only the latest attempts, and loses
+// those of a map when a retry gives the map new idempotency keys. So from
+// meta.VersionUnknownOutcomes on, such a task has a note, which stays until the task succeeds or is
+// compensated under the same key. Tasks without a compensation cost nothing.
+//
+// note.go writes the notes, list.go reads them for users, and report.go carries them beyond the
+// job's run and up to its ancestors.
+package uncertain
+
+import (
+	"bytes"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Outcome is why a task may have had an effect. The numbers are on disk: append only.
+type Outcome uint8
+
+const (
+	// Failed means that every attempt returned an error, which may have been a lost response.
+	Failed Outcome = 1
+	// Unknown means that an attempt was interrupted, or that the task was ended between two attempts.
+	Unknown Outcome = 2
+	// FunctionCaught means that a graph has continued without a function that has compensations. It
+	// occurs only in lists.
+	FunctionCaught Outcome = 3
+)
+
+// keyNotes returns the prefix of a job's notes. The step, the generation of its idempotency key and
+// the item follow. For a function, the item is the number of a journal entry.
+func keyNotes(id record.JobID) []byte { return append(record.KeyData(id, record.PartUndo), 'o') }
+
+// keyStep returns the prefix of the notes that belong to a step's current idempotency keys.
+func keyStep(r job.Reader, j *job.Job, step uint32) []byte {
+	key := record.BigEndian.AppendUint32(keyNotes(j.ID), step)
+	return record.BigEndian.AppendUint32(key, j.TimesUndone(r, step, j.Plan.Steps[step].Step))
+}
+
+func keyNote(r job.Reader, j *job.Job, ref record.TaskRef) []byte {
+	return record.BigEndian.AppendUint64(keyStep(r, j, ref.Step), ref.Shard)
+}
+
+// note is a decoded note with the parts of its key.
+type note struct {
+	ref        record.TaskRef
+	generation uint32
+	outcome    Outcome
+}
+
+func encodeNote(o Outcome) []byte {
+	e := record.NewEncoder(2)
+	e.Byte(byte(o))
+	return e
+}
+
+func decodeOutcome(value []byte) Outcome {
+	d := record.NewDecoder("uncertain outcome", value)
+	o := Outcome(d.Byte())
+	d.End()
+	return o
+}
+
+func decodeNote(id record.JobID, key, value []byte) note {
+	rest := bytes.TrimPrefix(key, keyNotes(id))
+	return note{
+		ref:        record.TaskRef{Job: id, Step: record.BigEndian.Uint32(rest), Shard: record.BigEndian.Uint64(rest[8:])},
+		generation: record.BigEndian.Uint32(rest[4:]),
+		outcome:    decodeOutcome(value),
+	}
+}
+
+// tracked reports whether the tasks of a step get notes.
+func tracked(t *txn.Tx, j *job.Job, step uint32) bool {
+	return j.Plan.Steps[step].Step.Undo != nil && t.Since(meta.VersionUnknownOutcomes)
+}
+
+// outcomeOf returns what is noted of a task, or 0.
+func outcomeOf(t *txn.Tx, j *job.Job, ref record.TaskRef) Outcome {
+	if !tracked(t, j, ref.Step) {
+		return 0
+	}
+	if value := t.Get(keyNote(t, j, ref)); value != nil {
+		return decodeOutcome(value)
+	}
+	return 0
+}
+
+// Note records that a task may have had an effect. A later error says nothing about an interrupted
+// attempt, so Failed does not replace Unknown.
+func Note(t *txn.Tx, j *job.Job, ref record.TaskRef, o Outcome) {
+	if tracked(t, j, ref.Step) && outcomeOf(t, j, ref) < o {
+		t.Spend(txn.KeyCost)
+		t.Set(keyNote(t, j, ref), encodeNote(o))
+	}
+}
+
+// Stopped notes a task that is ended from outside, if it has run before.
+func Stopped(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	if tk.Fence != (record.Fence{}) {
+		Note(t, j, ref, Unknown)
+	}
+}
+
+// Succeeded deletes the note of a task, whose result now stands for its effect.
+func Succeeded(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if outcomeOf(t, j, ref) != 0 {
+		t.Del(keyNote(t, j, ref))
+	}
+}
+
+// StepFailed notes entry n of a function, a step that has failed without a clear rejection, if a
+// compensation was registered for it in advance.
+func StepFailed(t *txn.Tx, j *job.Job, function record.TaskRef, n uint64) {
+	if n < 2 || !t.Since(meta.VersionUnknownOutcomes) {
+		return
+	}
+	if before := job.ReadEntry(t, function, n-1); before.Kind == job.EntryCompensation && before.Undoes == 0 {
+		function.Shard = n
+		t.Set(keyNote(t, j, function), encodeNote(Failed))
+	}
+}
+
+// Rejects reports whether a permanent error shows that its attempt had no effect. That is so unless
+// the worker has raised it because it could not deliver the result of a handler that had succeeded.
+func Rejects(e *fsmpb.Error) bool {
+	switch e.GetType() {
+	case "*sdk.CodecError", "sdk.Refused", "fanfold.Rejected", "fanfold.InvalidResult":
+		return false
+	}
+	return true
+}
+
+// covered reports whether the compensation of a step includes its tasks with outcome o.
+func covered(s *dag.Step, o Outcome) bool {
+	return o == Unknown || s.Options.UndoUncertain || s.Function()
+}
+
+// Due reports whether the compensation of a step has to include a task that has not succeeded.
+func Due(t *txn.Tx, j *job.Job, ref record.TaskRef) bool {
+	o := outcomeOf(t, j, ref)
+	return o != 0 && covered(j.Plan.Steps[ref.Step].Step, o)
+}
+
+// LeftBehind reports whether a job has continued without tasks of a step that asks for them to be
+// compensated.
+func LeftBehind(t *txn.Tx, j *job.Job, step uint32) (found bool) {
+	sp := &j.Plan.Steps[step]
+	if !sp.Opts.UndoUncertain || !job.IsDone(j.Steps[step].State) {
+		return false
+	}
+	if sp.Plain() { // a lookup is cheaper than a scan
+		return outcomeOf(t, j, j.Ref(step)) != 0
+	}
+	prefix := keyStep(t, j, step)
+	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(_, _ []byte) { found = true })
+	return found
+}
+
+// Compensated deletes the notes that the compensation of a step has covered.
+func Compensated(t *txn.Tx, j *job.Job, step uint32) {
+	if !t.Since(meta.VersionUnknownOutcomes) {
+		return
+	}
+	t.Scan(keyStep(t, j, step), func(key, value []byte) bool {
+		t.Spend(txn.KeyCost)
+		if covered(j.Plan.Steps[step].Step, decodeOutcome(value)) {
+			t.Del(key)
+		}
+		return true
+	})
+}

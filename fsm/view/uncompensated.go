@@ -1,0 +1,18 @@
+package view
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// NotCompensated lists the tasks of a job and its attached descendants that have a compensation and
+// may have had an effect, but were not compensated. It returns ErrNotFound for an unknown job.
+func (v View) NotCompensated(id record.JobID) (tasks []uncertain.Task, err error) {
+	defer record.Catch(&err)
+	j := job.ReadJob(v.Disk, id)
+	if j == nil {
+		return nil, job.ErrNotFound
+	}
+	return uncertain.List(v.Disk, j, v.StoredGraph(j.Graph)), nil
+}
