@@ -87,7 +87,9 @@ func TestBuy_IsAllOrNothing(t *testing.T) {
 		done = append(done, item)
 		return nil
 	}
-	Carrier = func(context.Context, string, Order) (string, error) { return "", errors.New("nobody lives there") }
+	Carrier = func(context.Context, string, Order) (string, error) {
+		return "", sdk.Permanent(errors.New("nobody lives there"))
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 1}}, Buy)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/durable"
 )
 
 // Order is a customer's purchase.
@@ -14,19 +15,22 @@ type Order struct {
 	Items []string `json:"items"`
 }
 
-// Bank, Refund, Shelf and Carrier stand in for external systems. Each takes an idempotency key, so
-// a repeated request has no further effect.
+// These functions stand in for external systems. Each takes an idempotency key, so a repeated
+// request has no further effect. Those that reverse a request also void its key: they succeed if it
+// has not arrived, and it is refused if it arrives later. Only a clear rejection is an
+// [sdk.Permanent] error, because any other may be a lost response.
 var (
 	Bank = func(_ context.Context, key string, amount int) (charge string, err error) {
 		return "charge " + key, nil
 	}
-	Refund  = func(_ context.Context, key string) error { return nil }
-	Shelf   = func(_ context.Context, key, item string, take bool) error { return nil }
-	Carrier = func(_ context.Context, key string, o Order) (parcel string, err error) { return "parcel", nil }
+	Refund    = func(_ context.Context, key string) error { return nil }
+	Shelf     = func(_ context.Context, key, item string, take bool) error { return nil }
+	Carrier   = func(_ context.Context, key string, o Order) (parcel string, err error) { return "parcel", nil }
+	Intercept = func(_ context.Context, key string) error { return nil }
 )
 
-// Charge takes the payment and GiveBack refunds it. The bank finds the charge by its idempotency
-// key, so the refund works even if the response to the charge was lost.
+// Charge takes the payment and GiveBack refunds it. Refund voids the charge's idempotency key: the
+// bank returns what it has charged under that key, and refuses a charge that arrives later.
 var (
 	Charge = sdk.NewTask("order.charge", func(ctx context.Context, o Order) (string, error) {
 		return Bank(ctx, sdk.Key(ctx), o.Total)
@@ -46,19 +50,32 @@ var (
 	})
 )
 
-// Ship hands the order to the carrier. A rejected shipment is not retried.
-var Ship = sdk.NewTask("order.ship", func(ctx context.Context, o Order) (string, error) {
-	parcel, err := Carrier(ctx, sdk.Key(ctx), o)
-	if err != nil {
-		return "", sdk.Permanent(fmt.Errorf("ship order %d: %w", o.ID, err))
-	}
-	return parcel, nil
+// Ship hands the order to the carrier, and Recall takes it back.
+var (
+	Ship = sdk.NewTask("order.ship", func(ctx context.Context, o Order) (string, error) {
+		parcel, err := Carrier(ctx, sdk.Key(ctx), o)
+		if err != nil {
+			return "", fmt.Errorf("ship order %d: %w", o.ID, err)
+		}
+		return parcel, nil
+	})
+	Recall = sdk.NewTask("order.recall", func(ctx context.Context, u sdk.Undo[Order, string]) (string, error) {
+		return "", Intercept(ctx, u.Key)
+	})
+)
+
+// Buy is a saga: if it cannot finish, it recalls the parcel, restocks the items and refunds the payment.
+var Buy = sdk.NewWorkflow("order", func(o sdk.Ref[Order]) sdk.Ref[string] {
+	paid := sdk.Then(o, sdk.WithUndo(Charge, GiveBack), sdk.UndoUncertain())
+	items := sdk.Pick(o, func(o *Order) *[]string { return &o.Items })
+	taken := sdk.Each(items, sdk.WithUndo(Take, PutBack), sdk.UndoUncertain(), sdk.After(paid))
+	return sdk.Then(o, sdk.WithUndo(Ship, Recall), sdk.UndoUncertain(), sdk.After(taken))
 })
 
-// Buy is a saga: if shipping fails, it restocks the items and then refunds the payment.
-var Buy = sdk.NewWorkflow("order", func(o sdk.Ref[Order]) sdk.Ref[string] {
-	paid := sdk.Then(o, sdk.WithUndo(Charge, GiveBack))
-	items := sdk.Pick(o, func(o *Order) *[]string { return &o.Items })
-	taken := sdk.Each(items, sdk.WithUndo(Take, PutBack), sdk.After(paid))
-	return sdk.Then(o, Ship, sdk.After(taken))
+// BuyNow is a saga that is written as a function.
+var BuyNow = durable.Define("order.now", func(ctx context.Context, o Order) (string, error) {
+	if _, err := durable.Call(ctx, sdk.WithUndo(Charge, GiveBack), o, sdk.UndoUncertain()); err != nil {
+		return "", err
+	}
+	return durable.Call(ctx, sdk.WithUndo(Ship, Recall), o, sdk.UndoUncertain())
 })

@@ -12,7 +12,7 @@ import (
 // Payments is a payment provider that deduplicates by key.
 type Payments interface {
 	Charge(ctx context.Context, key string, order jobs.Order) error
-	// Refund reverses the charge with this key, if there is one.
+	// Refund reverses the charge with this key, if there is one, and refuses any that arrives later.
 	Refund(ctx context.Context, key string) error
 }
 

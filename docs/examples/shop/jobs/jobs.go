@@ -28,5 +28,5 @@ var (
 
 // Fulfill charges and ships an order. If shipping fails, the charge is refunded.
 var Fulfill = sdk.NewWorkflow("shop.fulfill", func(order sdk.Ref[Order]) sdk.Ref[bool] {
-	return sdk.Then(sdk.Then(order, sdk.WithUndo(Charge, Refund)), Ship)
+	return sdk.Then(sdk.Then(order, sdk.WithUndo(Charge, Refund), sdk.UndoUncertain()), Ship)
 })

@@ -1,0 +1,37 @@
+//go:build full
+
+package flows
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/sdktest"
+)
+
+func TestSagas_RefundAChargeWhoseResponseWasLost(t *testing.T) {
+	bank, refund := Bank, Refund
+	defer func() { Bank, Refund = bank, refund }()
+	var charged, refunded string
+	Bank = func(_ context.Context, key string, _ int) (string, error) {
+		charged = key
+		return "", errors.New("connection reset")
+	}
+	Refund = func(_ context.Context, key string) error {
+		refunded = key
+		return nil
+	}
+	for _, saga := range []sdk.Submittable[Order, string]{Buy, BuyNow} {
+		// The first timeout ends a backoff. Before the second, the charge runs out of attempts.
+		for _, timeout := range []time.Duration{5 * time.Second, 30 * 24 * time.Hour} {
+			charged = ""
+			_, err := sdktest.Try(t, saga, Order{}, sdktest.Register(Buy), sdktest.SubmitWith(sdk.JobTimeout(timeout)))
+			if charged == "" || refunded != charged {
+				t.Errorf("timeout %v: charged %q, refunded %q: %v", timeout, charged, refunded, err)
+			}
+		}
+	}
+}
