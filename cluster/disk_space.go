@@ -140,7 +140,8 @@ func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
 	}
 	return &fsm.Refusal{Code: fsm.CodeOverloaded, Subcode: subcode.DiskFull, RetryAfterMS: intakeRetryMS,
 		Message: what + " because too many nodes are low on disk space (" + strings.Join(full, ", ") +
-			"): make room on their disks, or delete finished jobs"}
+			"): make room on their disks, or delete finished jobs; `fanfold namespace storage NAME` shows what " +
+			"holds the space, such as stuck compensations, which retention keeps"}
 }
 
 // rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.

@@ -154,10 +154,16 @@ func (features) JobEnded(t *kernel.Tx, j *job.Job) {
 		signals.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "compensation") {
+		if len(j.Opts.UndoOf) > 0 {
+			manage.IndexStuck(t.Core(), j)
+		}
 		undo.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "parent job") {
-		children.In(t).JobEnded(j) // Last, because it lets the parent job continue.
+		children.In(t).JobEnded(j) // After the others, because it lets the parent job continue.
+	}
+	if t.Since(meta.VersionKeepUnsettled) && t.Notifies(j, "queue counters") {
+		queues.In(t).ExemptIfKept(j) // Only now is it known who still needs the job.
 	}
 }
 
@@ -400,6 +406,9 @@ func (features) Upgraded(t *kernel.Tx, from uint32) {
 	}
 	if from < meta.VersionFamily && t.Since(meta.VersionFamily) {
 		children.In(t).StartRecount()
+	}
+	if from < meta.VersionKeepUnsettled && t.Since(meta.VersionKeepUnsettled) {
+		indexStuckAfter(t, record.TaskRef{})
 	}
 	if from < meta.VersionScopedDefaults && t.Since(meta.VersionScopedDefaults) {
 		worker.RecordHomes(t.Core())

@@ -97,7 +97,8 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 	record.DutyRecount: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		children.In(t).FireRecount(ref.Job)
 	}},
-	record.DutyOffer: {"timer", txn.OwnerOther, journal.FireOffers},
+	record.DutyIndexStuck: {"timer", txn.OwnerOther, indexStuckAfter},
+	record.DutyOffer:      {"timer", txn.OwnerOther, journal.FireOffers},
 
 	// Keys and uploads.
 	record.DutyUserKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {

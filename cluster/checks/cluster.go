@@ -40,7 +40,9 @@ func freeSpace(s *apiv1.ClusterStatusResponse) string {
 	case "unfinished": // queue purge only cancels
 		return "give up the backlog " + what + keepOne("canceled") + " and `" + problems.Command(d.GetNamespace(), d.GetQueue(), "queue", "purge") + "`"
 	}
-	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind())
+	return "delete the jobs that ended as " + d.GetKind() + " " + what + keepOne(d.GetKind()) +
+		"; that keeps stuck compensations and uncollected detached children, which `" +
+		problems.Command("default", d.GetNamespace(), "namespace", "storage") + "` measures"
 }
 
 // rejoin is the procedure by which a node gets the leader's state on an empty disk.

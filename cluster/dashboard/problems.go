@@ -42,6 +42,8 @@ func problemPage(ns string, p *apiv1.Problem) string {
 	switch code := p.GetCode(); {
 	case code == checks.Code:
 		return "cluster"
+	case code == "NOT_COMPENSATED" && p.GetJob() != "": // it may not be in the dead-letter queue
+		return taskPage(ns, p.GetJob(), "", nil)
 	case code == "DEAD_JOBS", code == "NOT_COMPENSATED":
 		return address("dead", "namespace", ns)
 	case code == "SCHEDULE_REJECTED", code == "SCHEDULE_BLOCKED":

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -18,6 +17,7 @@ type DeadView struct {
 	Workflow, Step, Queue string
 	ErrorType, Message    string // Message is truncated to 200 bytes
 	Fingerprint           uint64
+	Canceled              bool // only from FailedCompensations; Message is then the reason
 }
 
 // DeadToken is a page token for the dead-letter queue. The zero value starts at the newest job.
@@ -122,50 +122,6 @@ func (v View) dead(e *deadJob) DeadView {
 		ID: e.id, FinishedMS: v.State.Shown(e.finishedMS), Workflow: e.workflow, Step: e.step, Queue: e.queue,
 		ErrorType: e.errorType, Message: e.message, Fingerprint: e.fingerprint,
 	}
-}
-
-// NotUndone counts the compensation jobs in the dead-letter queue, across all namespaces. Each
-// stands for a job whose effects could not be compensated. It scans at most 100,000 entries.
-func (v View) NotUndone() (n uint64, err error) {
-	defer record.Catch(&err)
-	left := deadScan
-	v.Disk.Scan([]byte{record.TagDead}, []byte{record.TagDead + 1}, func(k, b []byte) bool {
-		if v.isCompensation(decodeDead(k, b)) {
-			n++
-		}
-		left--
-		return left > 0
-	})
-	return n, nil
-}
-
-func (v View) isCompensation(e *deadJob) bool {
-	if !strings.HasSuffix(e.workflow, job.CompensationSuffix) {
-		return false
-	}
-	b := v.Disk.Get(record.KeyJob(e.id))
-	return b != nil && len(job.DecodeJob(e.id, bytes.Clone(b)).Opts.GetUndoOf()) > 0
-}
-
-// maxCompensationReads limits the records that FailedCompensations looks up, of each kind.
-const maxCompensationReads = 1000
-
-// FailedCompensations returns the newest compensation jobs in a namespace's dead-letter queue, and
-// the dead jobs for which none could be created. The message of those says why.
-func (v View) FailedCompensations(namespace string) (failed, missing []DeadView, err error) {
-	err = v.eachDead(namespace, DeadToken{}, func(e *deadJob, scanned int) bool {
-		if v.isCompensation(e) {
-			failed = append(failed, v.dead(e))
-		} else if scanned <= maxCompensationReads {
-			if u := job.ReadCompensation(v.Disk, e.id); u != nil && u.State == job.CompensationStuck && u.By.IsZero() {
-				d := v.dead(e)
-				d.Message = u.Why
-				missing = append(missing, d)
-			}
-		}
-		return scanned < deadScan && len(failed) < maxCompensationReads
-	})
-	return failed, missing, err
 }
 
 // RedriveView is a redrive as users see it.

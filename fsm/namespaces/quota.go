@@ -3,6 +3,7 @@ package namespaces
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -197,6 +198,7 @@ func (n *namespace) checkQuota(t Tx, used dispatch.Usage) *refusal.Refusal {
 			"namespace %s holds %d bytes of inputs and results, and may hold %d: "+
 				"submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`"),
 			n.name, used.Bytes, n.Bytes, n.name)
+		r.Message += manage.KeptHint(t, n.name)
 	default:
 		return nil
 	}

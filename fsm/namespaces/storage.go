@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -61,7 +62,7 @@ var unowned = []byte{
 	// Indexes, whose records are small.
 	record.TagRunnable, record.TagTimer, record.TagWall, record.TagHeld, record.TagLease, record.TagUserKey, record.TagReceipt, record.TagEnded,
 	record.TagRunning, record.TagWaits, record.TagSignalKey, record.TagLetters, record.TagSubject, record.TagKeyQueue, record.TagOffer,
-	record.TagPartition, record.TagLimiter, record.TagBegan, record.TagUnique,
+	record.TagPartition, record.TagLimiter, record.TagBegan, record.TagUnique, record.TagStuck,
 }
 
 type storageScan struct {
@@ -69,6 +70,8 @@ type storageScan struct {
 	endpoints map[uint64]string // their namespaces, by ID
 	lastKey   []byte            // the latest lookup of ownerAt
 	lastOwner string
+	lastJob   record.JobID // the latest lookup of keptAs
+	lastKept  manage.Kept
 }
 
 func ownerInValue(_ *storageScan, _, value []byte) string {
@@ -97,6 +100,23 @@ func (s *storageScan) noteEndpoint(key, value []byte) string {
 	return owner
 }
 
+// keptAs returns the kind under which to report the data of a job that retention has to keep, and
+// for other jobs the given kind.
+func (s *storageScan) keptAs(id record.JobID, kind string) string {
+	if id != s.lastJob {
+		a := s.v.Ancestry()
+		s.lastJob = id
+		s.lastKept = manage.WhyKept(a, a.Job(id))
+	}
+	switch s.lastKept {
+	case manage.KeptForCompensation:
+		return "stuck compensations"
+	case manage.KeptForParent:
+		return "uncollected detached children"
+	}
+	return kind
+}
+
 // Storage returns the uncompressed bytes that a namespace stores, by kind. It reads most of the state.
 func (v View) Storage(ctx context.Context, namespace string) (sizes map[string]uint64, err error) {
 	defer record.Catch(&err)
@@ -114,10 +134,15 @@ func (v View) Storage(ctx context.Context, namespace string) (sizes map[string]u
 			}
 			kind, size := rule.kind, uint64(len(k)+len(b))
 			switch tag {
+			case record.TagJob:
+				kind = s.keptAs(record.ParseJobKey(k), kind)
 			case record.TagData:
-				kind, size = kindOfPart(k[17]), size+signals.Of(v.View).InboxBytes(k, b)
+				kind = s.keptAs(record.JobID(k[1:17]), kindOfPart(k[17]))
+				size += signals.Of(v.View).InboxBytes(k, b)
 			case record.TagBlob:
-				size += job.DecodeBlob(b).Size
+				blob := job.DecodeBlob(b)
+				kind = s.keptAs(blob.Owner, kind)
+				size += blob.Size
 			}
 			sizes[kind] += size
 		}

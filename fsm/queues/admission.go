@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -36,6 +37,9 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 	total := *t.M.ClusterUsage()
 	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
 		if r := t.checkQuota(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
+			if b.Budget.Bytes > 0 && total.Bytes >= b.Budget.Bytes {
+				r.Message += manage.KeptHint(t, "NAME")
+			}
 			return r
 		}
 	}

@@ -203,6 +203,9 @@ func (t Tx) buildIndex(q *dispatch.Queue, s record.JobState, k *dispatch.Retenti
 			}
 			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && t.asideRecord(q, j) == nil {
 				t.Set(record.KeyRetained(q.ID, s, j.FinishedMS, j.ID), nil)
+				if t.Since(meta.VersionKeepUnsettled) {
+					t.ExemptIfKept(t.Job(j.ID))
+				}
 			}
 		}
 		if len(page) < n {
@@ -249,6 +252,30 @@ func (t Tx) setAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) {
 	t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
 	k.Aside.Add(j.Bytes)
 	t.recheckLater(q, j, j.Bytes)
+}
+
+// ExemptIfKept sets a job aside as soon as it has ended, if retention has to keep it. If that waited
+// until the job is the oldest, it would push out an older one first. The successful children of a
+// running job are too common to pay for a timer each, and are left to purgeOldest.
+func (t Tx) ExemptIfKept(j *job.Job) {
+	mayBeKept := j.Derived() || j.Plan.Graph.Compensable()
+	if !mayBeKept || !j.State.Ended() {
+		return
+	}
+	q := t.Home(j)
+	if !q.Keep(j.State).Bounded() {
+		return
+	}
+	var kept bool
+	if j.State == record.JobSuccess {
+		kept = manage.WhyKept(t, j) != manage.NotKept
+	} else {
+		kept = manage.StillNeeded(t.Core(), j)
+	}
+	if kept && t.Get(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID)) != nil {
+		t.setAside(q, q.Keep(j.State), j)
+		t.SaveControl(q)
+	}
 }
 
 // maxTies limits how many jobs setDescendantsAside looks at.

@@ -87,6 +87,7 @@ import "encoding/binary"
 //	47 c <job>                             the keys that count a compensation job
 //	48 h <kind u32> <ref>                  durable function that is held
 //	48 w <kind u32> <ref>                  durable function that waits in First, and has other signals
+//	4c <namespace> 00 <job>                saga whose compensation is or was stuck -> its compensation job
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	51 d <namespace> 00 <name> 00 <task u8> <^seq u64>   registered workflow, as one release defines it
 //	51 o <namespace> 00 <name>             last definition of a workflow that no worker has now
@@ -159,6 +160,7 @@ const (
 	TagRequest   = 0x46
 	TagKeyQueue  = 0x47
 	TagOffer     = 0x48
+	TagStuck     = 0x4c
 
 	TagBound   = 0x50
 	TagCatalog = 0x51
@@ -460,6 +462,16 @@ func KeyRetainedAll(queue uint32, s JobState) []byte {
 func ParseRetained(k []byte) (endedMS int64, id JobID) {
 	return int64(BigEndian.Uint64(k[6:])), JobID(k[14:30])
 }
+
+// KeyStuckIn returns the prefix of a namespace in the index of stuck compensations.
+func KeyStuckIn(namespace string) []byte { return append(append(NewKey(TagStuck), namespace...), 0) }
+
+// KeyStuck returns the key of a saga in that index. The value is the ID of its compensation job,
+// which is zero if none could be created.
+func KeyStuck(namespace string, saga JobID) []byte { return append(KeyStuckIn(namespace), saga[:]...) }
+
+// ParseStuck returns the saga in a KeyStuck key.
+func ParseStuck(k []byte) JobID { return JobID(k[len(k)-len(JobID{}):]) }
 
 // RefBytes is the size of an encoded TaskRef.
 const RefBytes = 16 + 4 + 8

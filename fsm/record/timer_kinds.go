@@ -43,6 +43,7 @@ const (
 	DutyBind       Duty = 45 // pins the children of job ref.Job to its version, from this step and item on
 	DutyNeeded     Duty = 46 // checks whether job ref.Job is still exempt from its queue's retention limit
 	DutyRecount    Duty = 47 // recounts the live children of the jobs after ref.Job, once, at version 5
+	DutyIndexStuck Duty = 68 // indexes the stuck compensations of the jobs after ref.Job, once, at version 9
 	DutySetBack    Duty = 30 // adjusts the schedules after ID ref.Job to a wall clock that was set back
 	DutyDeed       Duty = 33 // expires an audit event; ref.Job starts with its position
 	DutyNamespace  Duty = 34 // continues the deletion of a namespace; ref.Shard is its ID
@@ -54,5 +55,8 @@ const (
 // cannot predict such timers.
 func OfNoRecord(key []byte) bool {
 	return (key[0] == TagTimer || key[0] == TagWall || key[0] == TagHeld) &&
-		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyKeyTurn, DutyRecount, DutyOffer}, Duty(key[9]))
+		slices.Contains([]Duty{
+			DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyKeyTurn, DutyRecount, DutyOffer,
+			DutyIndexStuck,
+		}, Duty(key[9]))
 }

@@ -187,6 +187,7 @@ func (x *explainer) jobEnded() {
 	if note := x.v.retryNote(x.j, x.j.Plan.Graph); note != "" {
 		text += "; " + note
 	}
+	text += x.whyKept()
 	x.add(Reason{Why: WhyJobEnded, Text: text, SinceMS: x.v.State.Shown(x.j.FinishedMS)})
 	x.retriedMember()
 	x.compensation()

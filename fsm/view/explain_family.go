@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/undo"
 )
@@ -115,6 +116,10 @@ func (x *explainer) compensation() {
 		return
 	case u.State == job.CompensationStuck && u.By.IsZero():
 		r.Text = "its compensation FAILED: " + wording.Text(u.Why)
+	case u.State == job.CompensationStuck && manage.CompensationJob(x.v.Ancestry(), u.By, x.j.ID) == nil:
+		r.Job = record.JobID{}
+		r.Text = "its compensation FAILED, and its compensation job was deleted: reverse its effects by hand, " +
+			"then run `fanfold job purge " + x.j.ID.String() + "`"
 	case u.State == job.CompensationStuck:
 		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; resume it with `fanfold job retry " + u.By.String() + "`"
 	default:
@@ -124,6 +129,20 @@ func (x *explainer) compensation() {
 		}
 	}
 	x.waitFor(r)
+}
+
+// whyKept returns the end of the explanation of an ended job that retention has to keep, or "".
+func (x *explainer) whyKept() string {
+	switch kept := manage.WhyKept(x.v.Ancestry(), x.j); {
+	case kept == manage.NotKept:
+		return ""
+	case kept == manage.KeptForParent:
+		return "; it is kept while its parent may still collect its result"
+	case len(x.j.Opts.UndoOf) > 0:
+		return "; this compensation is kept until you resume it with `fanfold job retry " + x.j.ID.String() +
+			"`, or purge it, which leaves the effects in place"
+	}
+	return "; it is kept while a compensation that covers it is stuck"
 }
 
 // retriedMember explains an ended job that keeps its key for a job of its family that was retried

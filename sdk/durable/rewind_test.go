@@ -59,7 +59,7 @@ func TestRewind_HeldJobKeepsItsKeyInboxCallsAndCompensations(t *testing.T) {
 
 func TestRewind_WaitsForAStuckCompensationOfARemovedCall(t *testing.T) {
 	for remedy, effects := range map[string]string{
-		"retry": "gift refund ship", "purge": "gift ship", "retention": "gift ship",
+		"retry": "gift refund ship", "purge": "gift ship", "retention": "gift", "discard": "gift",
 	} {
 		t.Run(remedy, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -108,6 +108,12 @@ func TestRewind_WaitsForAStuckCompensationOfARemovedCall(t *testing.T) {
 					w.must(w.Client().Retry(w.ctx, <-compensation))
 				case "purge":
 					w.must(w.Client().Purge(w.ctx, removed))
+				case "discard":
+					w.must(w.Client().Purge(w.ctx, <-compensation))
+					time.Sleep(3 * time.Minute)
+					if got := fmt.Sprint(w.problems()); !strings.Contains(got, "NOT_COMPENSATED: fanfold job show "+removed) {
+						w.Errorf("the function waits, and the problems are %s", got)
+					}
 				case "retention":
 					time.Sleep(2 * time.Minute)
 				}

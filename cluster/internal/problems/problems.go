@@ -39,7 +39,7 @@ type Facts struct {
 	Conflicts  []fsm.GraphConflict
 	Schedules  []*fsm.ScheduleView
 	KeyWaiters map[fsm.JobID]uint64 // for the jobs of Attempts
-	// The dead compensation jobs, and the dead jobs that could not get one; newest first.
+	// The failed or canceled compensation jobs, and the stuck sagas that have none; newest first.
 	FailedCompensations, MissingCompensations []fsm.DeadView
 
 	Dead        []*fsm.DeadWorkflow

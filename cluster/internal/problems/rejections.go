@@ -17,13 +17,16 @@ const quotaAdvice = "Add workers, cancel or purge jobs, or raise the quota."
 func (f *Facts) fullQuotas() (all []found) {
 	if f.ClusterFull { // without figures, which a token that is scoped to the namespace may not read
 		all = append(all, found{&apiv1.Problem{
-			Severe: true, Title: "The cluster rejects new jobs", Evidence: "It has reached its quota.",
+			Severe: true, Title: "The cluster rejects new jobs", Evidence: "It has reached its quota." + f.keptEvidence(),
 			Advice: quotaAdvice, Command: "fanfold cluster budget",
 		}, "the cluster"})
 	}
 	used := fsm.Tally{Jobs: f.Usage.Used.Jobs, Bytes: f.Usage.Used.Bytes}
 	if p, raised := fullQuota(used, fsm.Tally{Jobs: f.Usage.Quota.Jobs, Bytes: f.Usage.Quota.Bytes}); p != nil {
 		p.Title = "Namespace " + f.Namespace + " rejects new jobs"
+		if quota := f.Usage.Quota.Bytes; quota > 0 && used.Bytes >= quota {
+			p.Evidence += f.keptEvidence()
+		}
 		words := []string{"namespace", "set"}
 		for _, limit := range raised {
 			words = append(words, "--"+limit)
@@ -43,6 +46,16 @@ func (f *Facts) fullQuotas() (all []found) {
 		}
 	}
 	return all
+}
+
+// keptEvidence names the stuck compensations, whose space no retention frees.
+func (f *Facts) keptEvidence() string {
+	n := len(f.FailedCompensations) + len(f.MissingCompensations)
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" Retention keeps the jobs of %s, which %s measures.",
+		humanize.Plural(uint64(n), "stuck compensation"), Command("default", f.Namespace, "namespace", "storage"))
 }
 
 // fullQuota returns a problem if a quota is reached. raised has all of its limits, as in

@@ -50,6 +50,7 @@ func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
 func Purge(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
 	t.M.Hooks.JobPurged(t, j)
+	indexPurge(t, j)
 	payload.DropBlobs(t, j)
 	if workflow.DeletableByKey(t, j) {
 		workflow.DeleteByKey(t, j)
@@ -105,7 +106,7 @@ func RecheckAt(t *txn.Tx, j *job.Job) int64 {
 
 // StillNeeded reports whether retention must keep an ended job: it is being compensated, it holds
 // its key or schedule for a retried member of its family, it is the failed compensation of a job
-// that still exists, or its parent may still use it.
+// that still exists, its parent may still use it, or WhyKept has a reason.
 func StillNeeded(t *txn.Tx, j *job.Job) bool {
 	if !t.Since(meta.VersionFamily) {
 		return false
@@ -113,10 +114,13 @@ func StillNeeded(t *txn.Tx, j *job.Job) bool {
 	if workflow.Compensating(t, j) || j.HasRetriedMembers(t) {
 		return true
 	}
+	var needed bool
 	if compensated := t.Lookup(j.Opts.UndoOf); compensated != nil {
-		return j.State != record.JobSuccess && workflow.CompensationOf(t, compensated) == j
+		needed = j.State != record.JobSuccess && workflow.CompensationOf(t, compensated) == j
+	} else {
+		needed = neededByParent(t, j)
 	}
-	return neededByParent(t, j)
+	return needed || WhyKept(t, j) != NotKept
 }
 
 // neededByParent reports whether the parent of c may still collect, retry or compensate it.

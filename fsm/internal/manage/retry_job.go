@@ -73,6 +73,7 @@ func reopen(t *txn.Tx, j *job.Job) {
 	t.M.Hooks.EndUndone(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
 	lease.Pin(t, j)
+	submit.RetakeKey(t, j)
 	j.Round++
 	j.Dirty = true
 	if t.Since(meta.VersionRerun) {

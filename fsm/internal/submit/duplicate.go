@@ -97,7 +97,13 @@ func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.Su
 		return true
 	}
 	j := t.Job(k.Job)
-	return j != nil && j.Plan.Graph.Name == name && k.Sum == submissionSum(j.Graph, c.Input)
+	if j == nil || j.Plan.Graph.Name != name {
+		return false
+	}
+	if retaken := k.Sum == [16]byte{}; retaken {
+		return wasSubmittedWith(t, j, c.Input)
+	}
+	return k.Sum == submissionSum(j.Graph, c.Input)
 }
 
 // AnswerExisting answers a submission with an existing job. If that job has been purged, the answer

@@ -34,7 +34,7 @@ const messageKeyTTLMS = 7 * KeyTTLMS
 // record exists only while the job is unfinished.
 type IdempotencyKey struct {
 	Job     record.JobID
-	Sum     [16]byte // workflow.WorkflowSum, or submissionSum before VersionRepeats
+	Sum     [16]byte // workflow.WorkflowSum, or submissionSum before VersionRepeats; zero after RetakeKey
 	UntilMS int64    // when the timer fires, unix ms
 
 	// From VersionQueueRules on:
@@ -157,6 +157,33 @@ func FreeExpiredKey(t *txn.Tx, j *job.Job) {
 	if k := readKey(t, h); k != nil && k.Job == j.ID && k.UntilMS == 0 {
 		t.Del(record.KeyUserKey(h))
 	}
+}
+
+// RetakeKey gives a job that is retried its expired idempotency key again, until it ends. Otherwise
+// a repeated submission would do the same work beside it. The sum of the first submission has
+// expired with the key, so repeatsKey compares with the job instead.
+func RetakeKey(t *txn.Tx, j *job.Job) {
+	if j.Key == "" || !t.Since(meta.VersionKeepUnsettled) {
+		return
+	}
+	t.Spend(txn.KeyCost)
+	if h := KeyHash(j.Namespace, j.Key); readKey(t, h) == nil {
+		k := &IdempotencyKey{Job: j.ID, namespace: j.Namespace}
+		t.Set(record.KeyUserKey(h), k.Encode())
+	}
+}
+
+// KeyTakenBy returns the other job that has the idempotency key of j now, if there is one.
+func KeyTakenBy(r job.Reader, j *job.Job) (other record.JobID, taken bool) {
+	if j.Key == "" {
+		return other, false
+	}
+	b := r.Get(record.KeyUserKey(KeyHash(j.Namespace, j.Key)))
+	if b == nil {
+		return other, false
+	}
+	other = DecodeKey(b).Job
+	return other, other != j.ID
 }
 
 // StoreOutcomeInKey stores a job's outcome in its idempotency key, which may outlive the job. It is

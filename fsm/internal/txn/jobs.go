@@ -99,9 +99,13 @@ func (t *Tx) History(j *job.Job) []dag.StepHistory {
 	return j.History(t, j.Plan.Graph)
 }
 
-// SetUndoing writes a job's compensation record.
+// SetUndoing writes a job's compensation record, and indexes the compensation if it is stuck.
 func (t *Tx) SetUndoing(id record.JobID, u *job.Compensation) {
 	t.Set(record.KeyData(id, record.PartUndo), u.Encode())
+	if u.State == job.CompensationStuck && t.Since(meta.VersionKeepUnsettled) {
+		by := u.By
+		t.Set(record.KeyStuck(t.Job(id).Namespace, id), by[:])
+	}
 }
 
 // SourceFor returns a Source that reads a job's values through r. Precondition: j.Plan is set.

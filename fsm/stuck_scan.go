@@ -1,0 +1,30 @@
+package fsm
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/queues"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+const (
+	// stuckScanPage is how many jobs one firing of the timer reads. It is small because jobs can
+	// be large.
+	stuckScanPage = 50
+	// stuckScanWork is the amount of timer work that one page counts as. 20 pages fill an entry.
+	stuckScanWork = 2500
+)
+
+// indexStuckAfter continues the scan that indexes the compensations that got stuck before
+// VersionKeepUnsettled. Retention keeps them in the meantime, because it reads their own records.
+func indexStuckAfter(t *kernel.Tx, after record.TaskRef) {
+	page := queues.In(t).JobsAfter(after.Job, stuckScanPage)
+	for _, j := range page {
+		t.SpendJob(j)
+		manage.IndexStuck(t.Core(), j)
+	}
+	if len(page) == stuckScanPage {
+		t.Work += stuckScanWork
+		t.SetTimer(t.Now, record.DutyIndexStuck, record.TaskRef{Job: page[stuckScanPage-1].ID})
+	}
+}
