@@ -279,6 +279,9 @@ type Answer[T any] struct {
 // without a token. Anyone who has the URL can answer. Opening it changes nothing, so it is safe to
 // send by email.
 //
+// The answer is buffered like any signal, so a later wait for another question can take it. In a
+// durable function, and wherever a job may ask more than once, use durable.Ask instead.
+//
 //	url, err := Approved.Link(ctx, client, job.ID(), sdk.Link[bool]{
 //		For:     "ann",
 //		Answers: []sdk.Answer[bool]{{Label: "Approve", Value: true}, {Label: "Reject"}},
@@ -288,18 +291,34 @@ func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) 
 	for _, a := range l.Answers {
 		untyped.Answers = append(untyped.Answers, Answer[any]{a.Label, a.Value})
 	}
-	return c.createLink(ctx, s.name, job, (*T)(nil), &untyped)
+	return c.createLink(ctx, s.name, job, (*T)(nil), &untyped, nil)
 }
 
-func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l *Link[any]) (address string, err error) {
-	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: link for signal %s: %w", signal, err) }
+func (linkedClients) FirstURL(c *Client) string { return c.firstURL }
+
+func (linkedFunctions) LinkToQuestion(
+	ctx context.Context, name string, question *apiv1.QuestionRef, typ, link any,
+) (address string, err error) {
+	return ClientOf(ctx).createLink(ctx, name, Info(ctx).Job, typ, link.(*Link[any]), question)
+}
+
+// createLink creates a link for a question, or for the named signal if question is nil.
+func (c *Client) createLink(
+	ctx context.Context, name, job string, typ any, l *Link[any], question *apiv1.QuestionRef,
+) (address string, err error) {
+	kind := "signal"
+	if question != nil {
+		kind = "question"
+	}
+	what := "link for " + kind + " " + name
+	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: %s: %w", what, err) }
 	path, sum := wire.NewAnswer(job)
 	address, err = wire.AnswerURL(cmp.Or(l.At, c.firstURL), path)
 	if err != nil {
 		return wrong(fmt.Errorf("At: %w", err))
 	}
 	q := &apiv1.CreateLinkRequest{
-		Name: signal, Namespace: c.cfg.Namespace, Id: job,
+		Name: name, Namespace: c.cfg.Namespace, Id: job, Question: question,
 		Person: l.For, Asks: l.Asks, WithinMs: milliseconds(l.Within), Sha256: sum,
 	}
 	for _, a := range l.Answers {
@@ -309,7 +328,7 @@ func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l 
 		}
 		q.Answers = append(q.Answers, &apiv1.Answer{Label: a.Label, Value: doc})
 	}
-	err = c.mutate(ctx, "link for signal "+signal, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CreateLink(ctx, connect.NewRequest(q))
 		return err
 	}, nil)
@@ -321,7 +340,7 @@ func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l 
 	if u, err := url.Parse(address); err == nil && u.Port() == "0" {
 		c.log.Warn("nobody can open this approval link: set Link.At to the public URL of your application, "+
 			"and serve the embedded node's ApprovalLinks at answer/ below it",
-			"signal", signal, "job", job, "address", u.Host)
+			kind, name, "job", job, "address", u.Host)
 	}
 	return address, nil
 }

@@ -165,11 +165,20 @@ func (s *server) CreateLink(
 				values = append(values, value)
 				c.Answers = append(c.Answers, &fsmpb.Choice{Label: a.GetLabel(), Value: value})
 			}
-			if err := s.checkSignalValues(&fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name},
-				values...); err != nil {
+			if to := q.GetQuestion(); to != nil {
+				c.Question = &fsmpb.QuestionRef{Step: to.Step, Entry: to.Entry, Id: to.Id}
+				err = s.requireVersion(fsm.VersionQuestions,
+					"links to questions require a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+			} else {
+				err = s.checkSignalValues(&fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name}, values...)
+			}
+			if err != nil {
 				return nil, err
 			}
 			index, err := eng.CreateLink(ctx, c)
+			if c.Question != nil { // it expires with its question
+				return &apiv1.CreateLinkResponse{Index: index}, err
+			}
 			return &apiv1.CreateLinkResponse{Index: index, UntilMs: c.UntilMs}, err
 		})
 }

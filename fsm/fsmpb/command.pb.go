@@ -6447,6 +6447,7 @@ type JournalRecord struct {
 	Retry         []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`
 	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
 	SignalOrder   uint64 `protobuf:"varint,17,opt,name=signal_order,json=signalOrder,proto3" json:"signal_order,omitempty"` // from version 8
+	Question      []byte `protobuf:"bytes,18,opt,name=question,proto3" json:"question,omitempty"`                           // from version 9
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6598,6 +6599,13 @@ func (x *JournalRecord) GetSignalOrder() uint64 {
 		return x.SignalOrder
 	}
 	return 0
+}
+
+func (x *JournalRecord) GetQuestion() []byte {
+	if x != nil {
+		return x.Question
+	}
+	return nil
 }
 
 // JournalCut is the entry from which a function runs again.
@@ -8292,6 +8300,7 @@ type CreateLink struct {
 	Asks          string                 `protobuf:"bytes,7,opt,name=asks,proto3" json:"asks,omitempty"`                       // the question, as text
 	UntilMs       int64                  `protobuf:"varint,8,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // wall time
 	Answers       []*Choice              `protobuf:"bytes,9,rep,name=answers,proto3" json:"answers,omitempty"`
+	Question      *QuestionRef           `protobuf:"bytes,10,opt,name=question,proto3" json:"question,omitempty"` // from version 9: the link answers this, and sends no signal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8389,6 +8398,74 @@ func (x *CreateLink) GetAnswers() []*Choice {
 	return nil
 }
 
+func (x *CreateLink) GetQuestion() *QuestionRef {
+	if x != nil {
+		return x.Question
+	}
+	return nil
+}
+
+// QuestionRef names a question in the journal of a job's step.
+type QuestionRef struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          uint32                 `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	Entry         uint64                 `protobuf:"varint,2,opt,name=entry,proto3" json:"entry,omitempty"`
+	Id            []byte                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuestionRef) Reset() {
+	*x = QuestionRef{}
+	mi := &file_fsmpb_command_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuestionRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuestionRef) ProtoMessage() {}
+
+func (x *QuestionRef) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuestionRef.ProtoReflect.Descriptor instead.
+func (*QuestionRef) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *QuestionRef) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *QuestionRef) GetEntry() uint64 {
+	if x != nil {
+		return x.Entry
+	}
+	return 0
+}
+
+func (x *QuestionRef) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
 // Choice is an answer that a link offers.
 type Choice struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8400,7 +8477,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8412,7 +8489,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[93]
+	mi := &file_fsmpb_command_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8425,7 +8502,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{93}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Choice) GetLabel() string {
@@ -8454,7 +8531,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[94]
+	mi := &file_fsmpb_command_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8466,7 +8543,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[94]
+	mi := &file_fsmpb_command_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8479,7 +8556,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{94}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -8519,7 +8596,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[95]
+	mi := &file_fsmpb_command_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8531,7 +8608,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[95]
+	mi := &file_fsmpb_command_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8544,7 +8621,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{95}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetToken) GetName() string {
@@ -8606,7 +8683,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[96]
+	mi := &file_fsmpb_command_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8618,7 +8695,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[96]
+	mi := &file_fsmpb_command_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8631,7 +8708,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{96}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -8652,7 +8729,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[97]
+	mi := &file_fsmpb_command_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8664,7 +8741,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[97]
+	mi := &file_fsmpb_command_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8677,7 +8754,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{97}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -9217,7 +9294,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\n" +
 	"more_cases\x18\x0f \x03(\v2\x1b.fanfold.fsm.v1.JournalCaseR\tmoreCases\x12&\n" +
 	"\x0fstep_timeout_ms\x18\x10 \x01(\x03R\rstepTimeoutMs\x12#\n" +
-	"\rsignal_window\x18\x11 \x01(\rR\fsignalWindow\"\xf5\x03\n" +
+	"\rsignal_window\x18\x11 \x01(\rR\fsignalWindow\"\x91\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -9238,7 +9315,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
-	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\"P\n" +
+	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\x12\x1a\n" +
+	"\bquestion\x18\x12 \x01(\fR\bquestion\"P\n" +
 	"\n" +
 	"JournalCut\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x18\n" +
@@ -9363,7 +9441,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	" \x01(\tR\x02by\x12/\n" +
 	"\x05start\x18\v \x01(\v2\x19.fanfold.fsm.v1.SubmitJobR\x05start\x12\x18\n" +
 	"\arequest\x18\f \x01(\bR\arequest\x12\x10\n" +
-	"\x03sum\x18\r \x01(\x04R\x03sum\"\xf1\x01\n" +
+	"\x03sum\x18\r \x01(\x04R\x03sum\"\xaa\x02\n" +
 	"\n" +
 	"CreateLink\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
@@ -9374,7 +9452,13 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x02by\x18\x06 \x01(\tR\x02by\x12\x12\n" +
 	"\x04asks\x18\a \x01(\tR\x04asks\x12\x19\n" +
 	"\buntil_ms\x18\b \x01(\x03R\auntilMs\x120\n" +
-	"\aanswers\x18\t \x03(\v2\x16.fanfold.fsm.v1.ChoiceR\aanswers\"4\n" +
+	"\aanswers\x18\t \x03(\v2\x16.fanfold.fsm.v1.ChoiceR\aanswers\x127\n" +
+	"\bquestion\x18\n" +
+	" \x01(\v2\x1b.fanfold.fsm.v1.QuestionRefR\bquestion\"G\n" +
+	"\vQuestionRef\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\rR\x04step\x12\x14\n" +
+	"\x05entry\x18\x02 \x01(\x04R\x05entry\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\fR\x02id\"4\n" +
 	"\x06Choice\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"K\n" +
@@ -9439,7 +9523,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),               // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),              // 1: fanfold.fsm.v1.Overlap
@@ -9540,23 +9624,24 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*Retention)(nil),         // 96: fanfold.fsm.v1.Retention
 	(*SendSignal)(nil),        // 97: fanfold.fsm.v1.SendSignal
 	(*CreateLink)(nil),        // 98: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),            // 99: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),           // 100: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),          // 101: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),       // 102: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),    // 103: fanfold.fsm.v1.SetNodeRemoved
-	nil,                       // 104: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                       // 105: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                       // 106: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                       // 107: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                       // 108: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),       // 109: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),        // 110: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),       // 111: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),       // 112: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),        // 113: fanfold.fsm.v1.PurgeBatch
-	(*AnnounceWorkflows)(nil), // 114: fanfold.fsm.v1.AnnounceWorkflows
-	(*Unique)(nil),            // 115: fanfold.fsm.v1.Unique
+	(*QuestionRef)(nil),       // 99: fanfold.fsm.v1.QuestionRef
+	(*Choice)(nil),            // 100: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),           // 101: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),          // 102: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),       // 103: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),    // 104: fanfold.fsm.v1.SetNodeRemoved
+	nil,                       // 105: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                       // 106: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                       // 107: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                       // 108: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                       // 109: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),       // 110: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),        // 111: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),       // 112: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),       // 113: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),        // 114: fanfold.fsm.v1.PurgeBatch
+	(*AnnounceWorkflows)(nil), // 115: fanfold.fsm.v1.AnnounceWorkflows
+	(*Unique)(nil),            // 116: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	7,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -9599,11 +9684,11 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	60,  // 37: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
 	53,  // 38: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
 	56,  // 39: fanfold.fsm.v1.Command.advance_bulk:type_name -> fanfold.fsm.v1.AdvanceBulk
-	109, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	110, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	111, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	112, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	113, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	110, // 40: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	111, // 41: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	112, // 42: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	113, // 43: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	114, // 44: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
 	79,  // 45: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
 	82,  // 46: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
 	83,  // 47: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
@@ -9612,12 +9697,12 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	70,  // 50: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
 	75,  // 51: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
 	71,  // 52: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
-	101, // 53: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	102, // 54: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	102, // 53: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	103, // 54: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	13,  // 55: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	103, // 56: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	104, // 56: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	44,  // 57: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	114, // 58: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
+	115, // 58: fanfold.fsm.v1.Command.announce_workflows:type_name -> fanfold.fsm.v1.AnnounceWorkflows
 	65,  // 59: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	9,   // 60: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	11,  // 61: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
@@ -9625,7 +9710,7 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	93,  // 63: fanfold.fsm.v1.Command.delete_workflow:type_name -> fanfold.fsm.v1.DeleteWorkflow
 	97,  // 64: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
 	98,  // 65: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	100, // 66: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	101, // 66: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
 	29,  // 67: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
 	30,  // 68: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
 	31,  // 69: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
@@ -9636,9 +9721,9 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	10,  // 74: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
 	15,  // 75: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
 	14,  // 76: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	115, // 77: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	104, // 78: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	105, // 79: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	116, // 77: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	105, // 78: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	106, // 79: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
 	73,  // 80: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
 	14,  // 81: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
 	0,   // 82: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
@@ -9647,11 +9732,11 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	73,  // 85: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
 	45,  // 86: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
 	46,  // 87: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	106, // 88: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	107, // 88: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
 	14,  // 89: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
 	37,  // 90: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
 	38,  // 91: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	107, // 92: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	108, // 92: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
 	35,  // 93: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
 	36,  // 94: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
 	8,   // 95: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
@@ -9677,7 +9762,7 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	5,   // 115: fanfold.fsm.v1.Bulk.action:type_name -> fanfold.fsm.v1.Bulk.Action
 	57,  // 116: fanfold.fsm.v1.AdvanceBulk.jobs:type_name -> fanfold.fsm.v1.BulkJob
 	73,  // 117: fanfold.fsm.v1.BulkJob.from:type_name -> fanfold.fsm.v1.JournalCut
-	108, // 118: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	109, // 118: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
 	96,  // 119: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
 	96,  // 120: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
 	96,  // 121: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
@@ -9711,12 +9796,13 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	84,  // 149: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
 	95,  // 150: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
 	16,  // 151: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	99,  // 152: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	153, // [153:153] is the sub-list for method output_type
-	153, // [153:153] is the sub-list for method input_type
-	153, // [153:153] is the sub-list for extension type_name
-	153, // [153:153] is the sub-list for extension extendee
-	0,   // [0:153] is the sub-list for field type_name
+	100, // 152: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	99,  // 153: fanfold.fsm.v1.CreateLink.question:type_name -> fanfold.fsm.v1.QuestionRef
+	154, // [154:154] is the sub-list for method output_type
+	154, // [154:154] is the sub-list for method input_type
+	154, // [154:154] is the sub-list for extension type_name
+	154, // [154:154] is the sub-list for extension extendee
+	0,   // [0:154] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -9814,7 +9900,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   103,
+			NumMessages:   104,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -20,6 +20,14 @@ func TestGolden_Records(t *testing.T) {
 	taken := &receipt{seq: 300, request: golden.ID}
 	q := &Request{Namespace: "ns", State: RequestRejected, Job: golden.ID, Value: []byte(`{}`), ErrorType: "E", Reason: "no", consumed: true, place: 5, until: 300}
 	open := fifo{300, 2}
+	tied := &Link{Signal: "pay", Answers: k.Answers, question: &questionRef{step: 1, entry: 300, id: golden.ID}}
+	linked := &inbox{queues: in.queues, hasLinkHistory: true}
+	history := &linkHistory{
+		newest:  []newestLink{{signal: 1, asks: 2}},
+		answers: []linkAnswer{{seq: 300, asks: 3, person: "ann", atMS: 4}},
+		stale:   []StaleAnswer{{Signal: "yes", Person: "bob", AnsweredMS: 5, TakenMS: 6}},
+		omitted: 7,
+	}
 	golden.Test(t, []golden.Record{
 		{Name: "signal", Encode: l.encode, Decode: func(b []byte) any { return string(decodeSignal(b).encode()) }, Want: string(l.encode())},
 		{Name: "link", Encode: k.encode, Decode: func(b []byte) any { return decodeLink(b) }, Want: k},
@@ -33,5 +41,14 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "request", Encode: q.encode, Decode: func(b []byte) any { return decodeRequest(b) }, Want: q},
 		{Name: "unanswered requests", Encode: func() []byte { return encodeUnanswered(open) }, Decode: func(b []byte) any { return decodeUnanswered(b) }, Want: open},
 		{Name: "inbox with plain signals", Encode: late.encode, Decode: func(b []byte) any { return decodeInbox(b) }, Want: late},
+		{Name: "link to a question", Encode: tied.encode, Want: tied, Decode: func(b []byte) any { return decodeLink(b) }},
+		{
+			Name: "inbox with a link history", Encode: linked.encode, Want: string(linked.encode()),
+			Decode: func(b []byte) any { return string(decodeInbox(b).encode()) },
+		},
+		{
+			Name: "link history", Encode: history.encode, Want: history,
+			Decode: func(b []byte) any { return decodeLinkHistory(b) },
+		},
 	})
 }

@@ -27,6 +27,8 @@ type inbox struct {
 	next     record.JobID // the job that inherited this job's signals; zero if none
 
 	directNames []string // see hadDirect
+	// hasLinkHistory spares the signals of other jobs the search for a linkHistory.
+	hasLinkHistory bool
 }
 
 // queue holds the buffered signals of one name.
@@ -54,13 +56,17 @@ func (in *inbox) encode() []byte {
 		e.Uint(q.id)
 		q.fifo.encode(&e)
 	}
-	if len(in.directNames) > 0 || slices.ContainsFunc(in.queues, func(q queue) bool { return q.plainFrom != 0 }) {
+	hasTail := len(in.directNames) > 0 || in.hasLinkHistory
+	if hasTail || slices.ContainsFunc(in.queues, func(q queue) bool { return q.plainFrom != 0 }) {
 		for _, q := range in.queues {
 			e.Uint(q.plainFrom)
 		}
 	}
-	if len(in.directNames) > 0 {
+	if hasTail {
 		e.Strs(in.directNames)
+	}
+	if in.hasLinkHistory {
+		e.Bool(true)
 	}
 	return e
 }
@@ -80,6 +86,7 @@ func decodeInbox(b []byte) *inbox {
 	if len(d.B) > 0 {
 		in.directNames = d.Strs()
 	}
+	in.hasLinkHistory = len(d.B) > 0 && d.Bool()
 	d.End()
 	return in
 }
@@ -150,7 +157,8 @@ func (t Tx) unbuffer(q *queue) (seq uint64, l *bufferedSignal) {
 
 // take consumes the oldest signal in a queue of a job's inbox, and saves the inbox.
 func (t Tx) take(j *job.Job, in *inbox, q *queue) *bufferedSignal {
-	_, l := t.unbuffer(q)
+	seq, l := t.unbuffer(q)
+	t.noteIfStale(j, in, l.name, seq)
 	t.saveInbox(j, in)
 	t.consumed(j, l)
 	return l
@@ -160,13 +168,17 @@ func (t Tx) take(j *job.Job, in *inbox, q *queue) *bufferedSignal {
 // A longer queue is deleted by prefix.
 const maxPointDeletes = 16
 
-// JobPurged deletes a job's buffered signals, stored submission and receipts.
+// JobPurged deletes a job's buffered signals, link history, stored submission and receipts.
 func (t Tx) JobPurged(j *job.Job) {
 	if !j.Plan.Graph.Listens() || !t.Since(meta.VersionSignalBuffers) {
 		return
 	}
 	if b := t.Get(keyInbox(j.ID)); b != nil {
-		for _, q := range decodeInbox(bytes.Clone(b)).queues {
+		in := decodeInbox(bytes.Clone(b))
+		if in.hasLinkHistory {
+			t.Del(keyLinkHistory(j.ID))
+		}
+		for _, q := range in.queues {
 			if q.count > maxPointDeletes {
 				t.DropPrefix(q.prefix())
 				continue

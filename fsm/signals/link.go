@@ -40,6 +40,10 @@ type Link struct {
 	Answers        []Offer
 	Chosen         int // number of the chosen answer, from 1; 0 if unanswered
 	ChosenMS       int64
+
+	// question is set if the link answers that instead of sending a signal. Signal is then its name.
+	question *questionRef
+	Question QuestionState // set by View.Link; not stored
 }
 
 // Offer is one possible answer to a link.
@@ -63,6 +67,11 @@ func (l *Link) encode() []byte {
 		e.Str(o.Label)
 		e.Bytes(o.value)
 	}
+	if q := l.question; q != nil {
+		e.Uint(uint64(q.step))
+		e.Uint(q.entry)
+		e.Raw(q.id[:])
+	}
 	return e
 }
 
@@ -74,6 +83,10 @@ func decodeLink(b []byte) *Link {
 	}
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		l.Answers = append(l.Answers, Offer{d.Str(), d.Bytes()})
+	}
+	if len(d.B) > 0 && !d.Bad {
+		l.question = &questionRef{step: d.U32(), entry: d.Uint()}
+		copy(l.question.id[:], d.Raw(len(l.question.id)))
 	}
 	d.End()
 	return l
@@ -89,8 +102,8 @@ func keyLink(id record.JobID, sum []byte) []byte {
 // CreateLink creates an approval link for a job. Repeating the command with the same secret returns
 // Existing and changes nothing.
 //
-// Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, or none of its steps will
-// receive the signal), TOO_LARGE.
+// Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, none of its steps will receive
+// the signal, or the question is closed), TOO_LARGE.
 func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
 	if r := t.checkLink(c); r != nil {
 		return txn.Answer{Refusal: r}
@@ -106,29 +119,6 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
 	if j.State.Ended() {
 		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s, so it cannot have approval links", j.ID, j.State)
 	}
-	if _, _, r := t.receiver(j, c.Name); r != nil {
-		return txn.Answer{Refusal: r}
-	}
-	all, closed := 0, [][]byte(nil)
-	low := record.KeyData(j.ID, record.PartLink)
-	t.Ascend(low, record.PrefixEnd(low), linksMax, func(k, v []byte) {
-		all++
-		if decodeLink(slices.Clone(v)).closed(t.Wall) {
-			closed = append(closed, slices.Clone(k))
-		}
-	})
-	t.Spend(txn.KeyCost * all)
-	if all >= linksMax {
-		if len(closed) == 0 {
-			return txn.Reject(refusal.CodeTooLarge,
-				"job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner",
-				j.ID, all)
-		}
-		for _, k := range closed {
-			t.Del(k)
-		}
-		t.Spend(txn.KeyCost * len(closed))
-	}
 	l := &Link{
 		Signal: strings.Clone(c.Name), Person: strings.Clone(c.Person), Workflow: j.Plan.Graph.Name,
 		By: strings.Clone(c.By), Asks: strings.Clone(c.Asks), UntilMS: c.UntilMs,
@@ -136,8 +126,51 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
 	for _, a := range c.Answers {
 		l.Answers = append(l.Answers, Offer{strings.Clone(a.Label), slices.Clone(a.Value)})
 	}
+	if c.Question != nil && t.Since(meta.VersionQuestions) {
+		r = t.attachQuestion(j, l, c.Question)
+	} else {
+		_, _, r = t.receiver(j, c.Name)
+	}
+	if r == nil {
+		r = t.makeRoomForLink(j)
+	}
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
 	t.Set(key, l.encode())
+	t.noteLink(j, l)
 	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// makeRoomForLink deletes the closed links of a job that has linksMax. Until then they stay, so that
+// their pages can say what became of them.
+func (t Tx) makeRoomForLink(j *job.Job) *refusal.Refusal {
+	var keys [][]byte
+	var links []*Link
+	low := record.KeyData(j.ID, record.PartLink)
+	t.Ascend(low, record.PrefixEnd(low), linksMax, func(k, v []byte) {
+		keys = append(keys, slices.Clone(k))
+		links = append(links, decodeLink(slices.Clone(v)))
+	})
+	t.Spend(txn.KeyCost * len(links))
+	if len(links) < linksMax {
+		return nil
+	}
+	deleted := 0
+	for i, l := range links {
+		questionIsOver := l.question != nil && t.openQuestion(j, l.question) == nil
+		if l.closed(t.Wall) || questionIsOver {
+			t.Del(keys[i])
+			deleted++
+		}
+	}
+	if deleted == 0 {
+		return refusal.New(refusal.CodeTooLarge,
+			"job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner",
+			j.ID, len(links))
+	}
+	t.Spend(txn.KeyCost * deleted)
+	return nil
 }
 
 func (t Tx) checkLink(c *fsmpb.CreateLink) *refusal.Refusal {
@@ -176,9 +209,9 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *refusal.Refusal {
 	return nil
 }
 
-// UseLink sends the chosen answer of a link as a signal, and closes the link in the same entry. The
-// node that received the answer proposes it. Repeating the same answer returns Existing and changes
-// nothing.
+// UseLink sends the chosen answer of a link as a signal or to its question, and closes the link in the
+// same entry. The node that received the answer proposes it. Repeating the same answer returns
+// Existing and changes nothing.
 //
 // Refusals: NOT_FOUND (the link does not exist), CONFLICT (the link is closed, or the job no longer
 // needs an answer), and those of SendSignal.
@@ -200,7 +233,13 @@ func (t Tx) UseLink(c *fsmpb.UseLink) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))
 	}
 	value := l.Answers[c.Answer-1].value
-	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}, l.By, txn.FromCaller)
+	var a txn.Answer
+	if l.question != nil {
+		a = t.answerQuestion(j, l, value)
+	} else {
+		signal := &fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}
+		a = t.send(signal, l, txn.FromCaller)
+	}
 	if a.Refusal == nil && !j.State.Ended() { // if the signal ended the job, JobEnded has deleted its links
 		l.Chosen, l.ChosenMS = int(c.Answer), t.Wall
 		t.Set(keyLink(id, c.Sha256), l.encode())
@@ -215,5 +254,13 @@ func (v View) Link(id record.JobID, sum []byte) (l *Link, err error) {
 	if b == nil || len(sum) != sha256.Size {
 		return nil, job.ErrNotFound
 	}
-	return decodeLink(slices.Clone(b)), nil
+	l = decodeLink(slices.Clone(b))
+	if l.question != nil {
+		j := job.ReadJob(v.Disk, id)
+		if j == nil {
+			return nil, job.ErrNotFound
+		}
+		l.Question, _ = l.question.read(v.Disk, j, v.State.NowMS)
+	}
+	return l, nil
 }

@@ -25,6 +25,8 @@ type bufferedSignal struct {
 	rendered bool
 	request  record.KeyHash // if its sender waits for a reply: the request's ID
 	direct   bool           // see direct.go
+
+	through *Link // the link that is sending it now; not stored
 }
 
 func (l *bufferedSignal) encode() []byte {

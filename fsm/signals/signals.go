@@ -8,7 +8,8 @@
 //     (subject.go).
 //   - To a job that is submitted together with the signal unless it exists (start.go, entity.go).
 //
-// An approval link (Link) lets a person send a signal without credentials.
+// An approval link (Link) lets a person send a signal without credentials, or answer the question
+// of a durable function (question.go).
 //
 // A signal that arrives early is buffered, and signals are delivered in order of arrival
 // (deliver.go). Each goes to one step. If a retry or a lost race discards that step's work, the

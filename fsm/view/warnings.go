@@ -12,5 +12,7 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 	if j == nil {
 		return nil, job.ErrNotFound
 	}
+	g := v.StoredGraph(j.Graph)
+	warnings = append(warnings, v.answerWarnings(j, g)...)
 	return warnings, nil
 }

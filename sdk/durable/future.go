@@ -21,14 +21,16 @@ type Future[T any] struct {
 
 // future is the part of a Future that does not depend on its type.
 type future struct {
-	entry  *replay.Entry // of a call or timer
+	entry  *replay.Entry // of a call, timer or question
 	signal string        // or the name of a signal
 	into   any           // points to the Future's value
 	done   bool          // the value or err is set
 	err    error
+
+	question *question // if the future is part of one
 }
 
-// Awaitable is a [*Future] of any type.
+// Awaitable is a [*Future] or [*Question] of any type.
 type Awaitable interface{ untyped() *future }
 
 func (f *future) untyped() *future { return f }
@@ -172,14 +174,29 @@ func Completed[T any](ctx context.Context, calls ...*Future[T]) iter.Seq2[int, *
 // position (a select). If several have, it is the one that finished first. The journal records the
 // choice. The other calls keep running; see [Future.Cancel].
 //
-//	approval := durable.Next(ctx, Approved)
-//	if durable.First(ctx, approval, durable.After(ctx, time.Hour)) == 0 {
-//		answer, err := approval.Get(ctx)
-func First(ctx context.Context, futures ...Awaitable) int {
+//	paid := durable.Next(ctx, Paid)
+//	if durable.First(ctx, paid, durable.After(ctx, time.Hour)) == 0 {
+//		payment, err := paid.Get(ctx)
+func First(ctx context.Context, futures ...Awaitable) int { return first(ctx, "first", futures) }
+
+// first is First with a name for its entry. It waits again after a question was asked again.
+func first(ctx context.Context, name string, futures []Awaitable) int {
+	for {
+		winner := waitOnce(ctx, name, futures)
+		if q := futures[winner].untyped().question; q == nil || q.settle(ctx) {
+			return winner
+		}
+	}
+}
+
+func waitOnce(ctx context.Context, name string, futures []Awaitable) int {
 	x := executionOf(ctx, "First")
 	cases := make([]replay.Case, len(futures))
 	for i, a := range futures {
 		f := a.untyped()
+		if f.question != nil && f.done {
+			return i
+		}
 		if f.entry == nil && f.done { // it has its signal, and must not consume another
 			x.Warn("First got a future of Next that already has its signal, and so wins again: " +
 				"call Next in each iteration")
@@ -187,7 +204,7 @@ func First(ctx context.Context, futures ...Awaitable) int {
 		}
 		cases[i] = replay.Case{Entry: f.entry, Signal: f.signal, Into: decoder(ctx, "signal", f.into)}
 	}
-	winner, failure := x.First(cases)
+	winner, failure := x.First(name, cases)
 	if f := futures[winner].untyped(); f.entry == nil {
 		f.done, f.err = true, signalError(f.signal, failure)
 	}

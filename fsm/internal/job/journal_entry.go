@@ -20,9 +20,13 @@ const (
 	EntryInput        EntryKind = 7 // the input of a run after continue-as-new; always entry 1
 	EntryMarker       EntryKind = 8 // a decision of the function's code; from meta.VersionHolds
 	EntryReply        EntryKind = 9 // the outcome of the request that the entry before has sent; likewise
+
+	EntryQuestion EntryKind = 10 // what people answer through links; from meta.VersionQuestions
 )
 
-var entryKindNames = []string{"", "step", "call", "timer", "signal", "first", "compensation", "input", "marker", "reply"}
+var entryKindNames = []string{
+	"", "step", "call", "timer", "signal", "first", "compensation", "input", "marker", "reply", "question",
+}
 
 // String returns the name that users see.
 func (k EntryKind) String() string { return entryKindNames[k] }
@@ -43,8 +47,9 @@ type Entry struct {
 
 	StartedMS  int64
 	FinishedMS int64 // 0: not finished
-	DueMS      int64 // EntryTimer; EntrySignal and EntryReply with a timeout
-	// Seq orders the calls by when they finished. For a received signal it is the arrival number.
+	DueMS      int64 // EntryTimer, EntryQuestion; EntrySignal and EntryReply with a timeout
+	// Seq orders the calls and questions by when they finished. For a received signal it is the
+	// arrival number.
 	Seq uint64
 
 	Value Value        // empty if the entry has none
@@ -67,7 +72,14 @@ type Entry struct {
 
 	Queued *QueuedCall // EntryCall, while it waits for a quota
 	Direct bool        // the signal that it has received was for this job alone; from meta.VersionDirectSignals
+
+	Question QuestionID // EntryQuestion
+	TakenBy  uint64     // EntryQuestion: the EntryFirst that has given the function its outcome, or 0
 }
+
+// QuestionID tells a question from those that had its place in the journal before a retry, a rewind
+// or continue-as-new. The worker chooses it at random.
+type QuestionID [16]byte
 
 // QueuedCall is what the child job of a call is created from.
 type QueuedCall struct {
@@ -80,7 +92,7 @@ type QueuedCall struct {
 // Size returns what a queued call adds to the size of its job.
 func (c *QueuedCall) Size() uint64 { return c.Input.Size() + uint64(len(c.Graph)+len(c.Options)) }
 
-// Case is one alternative of an EntryFirst: an earlier call or timer, or a signal.
+// Case is one alternative of an EntryFirst: an earlier call, timer or question, or a signal.
 type Case struct {
 	Entry  uint64
 	Signal string
@@ -89,7 +101,7 @@ type Case struct {
 // Finished reports whether the entry has its outcome.
 func (x *Entry) Finished() bool { return x.FinishedMS != 0 }
 
-// ErrorWaitTimeout is the error type of a signal or reply whose timeout has expired.
+// ErrorWaitTimeout is the error type of a signal, reply or question whose timeout has expired.
 const ErrorWaitTimeout = "fanfold.SignalTimeout"
 
 // RetriedIfLast reports whether a retry of the job removes the entry from the end of its journal. A
@@ -98,7 +110,7 @@ func (x *Entry) RetriedIfLast() bool {
 	switch x.Kind {
 	case EntrySignal, EntryReply:
 		return !x.Finished() || x.Err.GetType() == ErrorWaitTimeout
-	case EntryCall:
+	case EntryCall, EntryQuestion:
 		return false
 	}
 	return x.Err != nil
@@ -163,6 +175,9 @@ func (x *Entry) Encode() []byte {
 	case EntryReply:
 		e.Raw(x.Request[:])
 		e.Raw(x.Child[:])
+	case EntryQuestion:
+		e.Raw(x.Question[:])
+		e.Uint(x.TakenBy)
 	}
 	if x.TookMS != 0 || x.Copied || x.Queued != nil || x.Direct {
 		e.Int(x.TookMS)
@@ -204,6 +219,9 @@ func DecodeEntry(b []byte) *Entry {
 	case EntryReply:
 		copy(x.Request[:], d.Raw(len(x.Request)))
 		copy(x.Child[:], d.Raw(len(x.Child)))
+	case EntryQuestion:
+		copy(x.Question[:], d.Raw(len(x.Question)))
+		x.TakenBy = d.Uint()
 	}
 	if len(d.B) > 0 && !d.Bad {
 		x.TookMS, x.Copied = d.Int(), d.Bool()
@@ -215,7 +233,7 @@ func DecodeEntry(b []byte) *Entry {
 	if len(d.B) > 0 && !d.Bad {
 		x.Queued = &QueuedCall{Graph: d.Bytes(), Input: decodeValue(d), Options: d.Bytes(), Scope: d.Strs()}
 	}
-	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryReply
+	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryQuestion
 	d.End()
 	return x
 }

@@ -161,6 +161,8 @@ func (x *Entry) Describe() string {
 	switch {
 	case x.Kind == EntryTimer:
 		return "a timer"
+	case x.Kind == EntryQuestion:
+		return "an answer by link to question " + x.Name
 	case x.Kind == EntryReply && !x.Child.IsZero():
 		return fmt.Sprintf("the %s from job %s", x.Name, x.Child)
 	case x.Kind == EntryReply:

@@ -189,11 +189,13 @@ func (f function) markHandled(n, by uint64) {
 	}
 }
 
-// cancelCall cancels the child job of call n at the function's request. The journal has the given
-// length.
+// cancelCall cancels the child job of call n, or question n, at the function's request. The journal
+// has the given length.
 func (f function) cancelCall(n, length uint64) {
 	e := f.entry(n)
 	switch {
+	case e.Kind == job.EntryQuestion && !e.Finished():
+		f.cancelQuestion(n, e)
 	case e.Kind != job.EntryCall || e.HandledBy != 0:
 	case e.Finished():
 		f.markHandled(n, length)

@@ -93,6 +93,7 @@ func JobCreated(t *kernel.Tx, j *job.Job) {
 	for n := uint64(1); n < cut.Entry; n++ {
 		e := from.entry(n)
 		e.Copied, e.Undoable = true, false
+		to.withdraw(e, cut.Entry-1)
 		if e.Value.Blob != nil { // a blob has one owner
 			doc, err := job.ReadAll(t.SourceFor(old, t).Value(e.Value))
 			record.Must(err)

@@ -63,5 +63,10 @@ func TestGolden_Records(t *testing.T) {
 			Name: "journal entry (direct signal)", Encode: direct.Encode, Want: true,
 			Decode: func(b []byte) any { return job.DecodeEntry(b).Direct },
 		})
+	question := &job.Entry{Kind: job.EntryQuestion, Name: "q", DueMS: 300, Question: job.QuestionID{1}, TakenBy: 2}
+	records = append(records, golden.Record{
+		Name: "journal entry (question)", Encode: question.Encode, Want: string(question.Encode()),
+		Decode: func(b []byte) any { return string(job.DecodeEntry(b).Encode()) },
+	})
 	golden.Test(t, records)
 }

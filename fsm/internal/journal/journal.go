@@ -4,7 +4,8 @@
 // A function is an ordinary task for dispatch, retries and limits. Its worker appends entries with
 // the command WriteJournal (write.go). A step is finished when it is appended. A call starts a child
 // job (calls.go), and finishes when that has ended and has been compensated. Timers and signals
-// finish while the function waits for them (wait.go).
+// finish while the function waits for them (wait.go). A question finishes with its answer
+// (question.go).
 //
 // The write that appends the entries can also suspend the function: its lease ends, and its step is
 // WAITING until the awaited entries have finished. Because that is one command, no outcome can

@@ -106,7 +106,7 @@ func (h *history) value() *fsmpb.Value {
 }
 
 func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
-	rec := &fsmpb.JournalRecord{Kind: []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9}[h.r.IntN(9)], TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
+	rec := &fsmpb.JournalRecord{Kind: []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9, 10}[h.r.IntN(10)], TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
 	if number > 1 && h.r.IntN(2) == 0 {
 		rec.Handles = []uint64{1 + h.r.Uint64N(number-1)}
 	}
@@ -120,6 +120,10 @@ func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
 		rec.Value, rec.Graph = h.value(), dag.Encode(h.graphs[max(0, h.r.IntN(2*len(h.graphs))-len(h.graphs))])
 		a.cases = append(a.cases, number)
 	case job.EntryTimer:
+		a.cases = append(a.cases, number)
+	case job.EntryQuestion:
+		rec.Question = questionID[:]
+		rec.DelayMs = 20 + 100*rec.DelayMs
 		a.cases = append(a.cases, number)
 	case job.EntryFirst:
 		rec.Cases = []*fsmpb.JournalCase{{Signal: "go"}}
@@ -198,6 +202,11 @@ func (h *history) write(a *attempt) (ends bool) {
 		h.T.Fatalf("%v was applied twice", cmd)
 	}
 	a.count, a.sequence, h.accepted = last, a.sequence+1, h.accepted+1
+	for _, n := range a.cases {
+		if secret := fmt.Sprint(h.Index); h.r.IntN(3) == 0 { // rejected unless entry n is an open question
+			h.apply(linkTo(a.Task, n, secret), fsmtest.UseLink(a.Task.Job, secret, 1))
+		}
+	}
 	return c.Suspend
 }
 

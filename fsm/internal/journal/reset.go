@@ -203,9 +203,10 @@ func (f function) uncompensated(h *job.Journal) (keep uint64) {
 }
 
 // reopenIfUnhandled makes entry n a running call again if it has failed and no remaining entry
-// depends on that.
+// depends on that. A question may be withdrawn instead.
 func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 	e := f.entry(n)
+	f.withdrawAfterCut(h, n, e)
 	if e.Kind != job.EntryCall || e.HandledBy != 0 && e.HandledBy <= h.Count {
 		return
 	}

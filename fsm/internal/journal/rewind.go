@@ -83,7 +83,9 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 	f.t.TallyOut(f.j)
 	f.cut(h, cut.Keep)
 	for n := uint64(1); n <= h.Count; n++ {
-		if f.entry(n).HandledBy > h.Count || cut.Resumes && n == h.Count {
+		e := f.entry(n)
+		f.withdrawAfterCut(h, n, e)
+		if e.HandledBy > h.Count || cut.Resumes && n == h.Count {
 			f.reopenIfUnhandled(h, n)
 			reopened = append(reopened, n)
 		}

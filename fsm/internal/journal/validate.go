@@ -112,6 +112,12 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 		w.calls, w.copied = append(w.calls, c), w.copied+c.Input.Size()
 	case job.EntryTimer:
 		e.DueMS = f.t.Now + rec.DelayMs
+	case job.EntryQuestion:
+		if len(rec.Question) != len(e.Question) || rec.DelayMs == 0 {
+			return invalid("a question needs an ID of %d bytes and a timeout", len(e.Question))
+		}
+		e.Question = job.QuestionID(rec.Question)
+		e.DueMS = f.t.Now + rec.DelayMs
 	case job.EntryMarker:
 		e.FinishedMS = f.t.Now
 	case job.EntrySignal, job.EntryReply:
@@ -132,6 +138,9 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 }
 
 func (f function) acceptsKind(kind uint32) bool {
+	if kind == uint32(job.EntryQuestion) {
+		return f.t.Since(meta.VersionQuestions)
+	}
 	if kind == uint32(job.EntryMarker) || kind == uint32(job.EntryReply) {
 		return f.t.Since(meta.VersionHolds)
 	}
@@ -169,7 +178,7 @@ func (f function) checkCases(h *job.Journal, w *checkedWrite, all []*fsmpb.Journ
 		default:
 			kind = f.entry(n).Kind
 		}
-		isEntry := c.GetSignal() == "" && (kind == job.EntryCall || kind == job.EntryTimer)
+		isEntry := c.GetSignal() == "" && (kind == job.EntryCall || kind == job.EntryTimer || kind == job.EntryQuestion)
 		if isSignal := c.GetEntry() == 0 && dag.ValidName(c.GetSignal()); !isEntry && !isSignal {
 			return nil, invalid("a case must be an earlier call or timer, or the name of a signal")
 		}

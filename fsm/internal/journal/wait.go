@@ -118,6 +118,8 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 	case e.Kind == job.EntryReply && f.takeReply(h, n, e):
 	case e.DueMS == 0 || e.DueMS > f.t.Now:
 		return false, e.DueMS
+	case e.Kind == job.EntryQuestion:
+		f.expireQuestion(h, n, e)
 	case e.Kind == job.EntrySignal:
 		f.finish(h, n, e, job.Value{}, &fsmpb.Error{
 			Type: job.ErrorWaitTimeout, Message: fmt.Sprintf("no signal %s arrived within %v", e.Name, workflow.Millis(e.DueMS-e.StartedMS)),
@@ -143,15 +145,19 @@ func (f function) receive(h *job.Journal, n uint64, e *job.Entry, name string) {
 // first, even if several have happened before the function began to wait.
 func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool, due int64) {
 	winner, earliest := -1, uint64(0)
+	questionWins := false
 	for i, c := range e.Cases {
 		var seq uint64
+		isQuestion := false
 		switch {
 		case c.Signal != "":
 			seq = signals.In(f.t).Oldest(f.j, c.Signal)
 		case h.Runs(c.Entry):
 		default:
-			switch other := f.entry(c.Entry); {
-			case other.Kind == job.EntryCall:
+			other := f.entry(c.Entry)
+			isQuestion = other.Kind == job.EntryQuestion
+			switch {
+			case other.Kind == job.EntryCall, isQuestion && other.Finished():
 				seq = other.Seq
 			case other.DueMS <= f.t.Now:
 				seq = meta.SeqAt(other.DueMS)
@@ -161,6 +167,7 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 		}
 		if seq != 0 && (winner < 0 || seq < earliest) {
 			winner, earliest = i, seq
+			questionWins = isQuestion
 		}
 	}
 	if winner < 0 {
@@ -168,9 +175,13 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 	}
 	won := e.Cases[winner]
 	e.Winner, e.Cases = uint64(winner), slices.Clone(e.Cases[winner:winner+1])
-	if won.Signal != "" {
+	switch {
+	case won.Signal != "":
 		f.receive(h, n, e, won.Signal)
-	} else {
+	case questionWins:
+		failure := f.takeOutcome(h, won.Entry, n)
+		f.finish(h, n, e, job.Value{}, failure)
+	default:
 		f.finish(h, n, e, job.Value{}, nil)
 		f.tryFinish(h, won.Entry) // a timer
 	}

@@ -34,6 +34,9 @@ const sinceRequests = 6
 // sinceErrorFilters is the first version that filters jobs by their error.
 const sinceErrorFilters = 8
 
+// sinceQuestions is the first version whose links can answer a question.
+const sinceQuestions = 9
+
 // node is the client of one node, with version checks.
 type node struct {
 	apiv1connect.FanfoldClient
@@ -139,6 +142,15 @@ func (n *node) SendSignal(ctx context.Context, r *connect.Request[apiv1.SendSign
 		return nil, err
 	}
 	return n.FanfoldClient.SendSignal(ctx, r)
+}
+
+func (n *node) CreateLink(
+	ctx context.Context, r *connect.Request[apiv1.CreateLinkRequest],
+) (*connect.Response[apiv1.CreateLinkResponse], error) {
+	if err := n.needVersion(ctx, sinceQuestions, r.Msg.GetQuestion() != nil, "links to questions"); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.CreateLink(ctx, r)
 }
 
 func (n *node) SetSchedule(ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {

@@ -4756,7 +4756,10 @@ type JournalRecord struct {
 	Retry   []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`     // in Failure.step: JSON of task options with the step's own policy
 	Request []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"` // reply: the 16-byte ID of the request; delay_ms is its timeout
 	// signal, first: the order of the BufferedSignal that has ended this wait. From cluster version 8.
-	SignalOrder   uint64 `protobuf:"varint,17,opt,name=signal_order,json=signalOrder,proto3" json:"signal_order,omitempty"`
+	SignalOrder uint64 `protobuf:"varint,17,opt,name=signal_order,json=signalOrder,proto3" json:"signal_order,omitempty"`
+	// question: its ID, 16 random bytes; delay_ms is its timeout. Wait for it with a record of the kind
+	// first, and close it with JournalWrite.cancel. From cluster version 9.
+	Question      []byte `protobuf:"bytes,18,opt,name=question,proto3" json:"question,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4908,6 +4911,13 @@ func (x *JournalRecord) GetSignalOrder() uint64 {
 		return x.SignalOrder
 	}
 	return 0
+}
+
+func (x *JournalRecord) GetQuestion() []byte {
+	if x != nil {
+		return x.Question
+	}
+	return nil
 }
 
 type JournalRef struct {
@@ -7732,7 +7742,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"more_cases\x18\r \x03(\v2\x17.fanfold.v1.JournalCaseR\tmoreCases\x12&\n" +
 	"\x0fstep_timeout_ms\x18\x0e \x01(\x03R\rstepTimeoutMs\x12#\n" +
-	"\rsignal_window\x18\x0f \x01(\rR\fsignalWindow\"\x85\x04\n" +
+	"\rsignal_window\x18\x0f \x01(\rR\fsignalWindow\"\xa1\x04\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -7753,7 +7763,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
 	"\arequest\x18\x10 \x01(\fR\arequest\x12!\n" +
-	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\"R\n" +
+	"\fsignal_order\x18\x11 \x01(\x04R\vsignalOrder\x12\x1a\n" +
+	"\bquestion\x18\x12 \x01(\fR\bquestion\"R\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +

@@ -259,7 +259,8 @@ type JournalEntry struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1
 	// step, call, timer, signal, first (which of several finished first), compensation, input (of a
-	// run after continue-as-new), marker (of a change in the code), or reply (to a request)
+	// run after continue-as-new), marker (of a change in the code), reply (to a request), or question
+	// (to people, whose answer is its value)
 	Kind       string     `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Name       string     `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Occurrence uint64     `protobuf:"varint,4,opt,name=occurrence,proto3" json:"occurrence,omitempty"`                // counts the entries with this name, from 1, in the function's order
@@ -284,6 +285,7 @@ type JournalEntry struct {
 	DelayMs       *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
 	Order         uint64       `protobuf:"varint,21,opt,name=order,proto3" json:"order,omitempty"`                          // call: ascends in the order in which calls have finished
 	Copied        bool         `protobuf:"varint,22,opt,name=copied,proto3" json:"copied,omitempty"`                        // a fork has taken it over from another job
+	Question      []byte       `protobuf:"bytes,23,opt,name=question,proto3" json:"question,omitempty"`                     // question: as in JournalRecord
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -470,6 +472,13 @@ func (x *JournalEntry) GetCopied() bool {
 		return x.Copied
 	}
 	return false
+}
+
+func (x *JournalEntry) GetQuestion() []byte {
+	if x != nil {
+		return x.Question
+	}
+	return nil
 }
 
 type ListJournalRequest struct {
@@ -778,7 +787,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\x0eBufferedSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\xcf\x04\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\xeb\x04\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -806,7 +815,8 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\atook_ms\x18\x13 \x01(\x03R\x06tookMs\x12\x1e\n" +
 	"\bdelay_ms\x18\x14 \x01(\x03H\x00R\adelayMs\x88\x01\x01\x12\x14\n" +
 	"\x05order\x18\x15 \x01(\x04R\x05order\x12\x16\n" +
-	"\x06copied\x18\x16 \x01(\bR\x06copiedB\v\n" +
+	"\x06copied\x18\x16 \x01(\bR\x06copied\x12\x1a\n" +
+	"\bquestion\x18\x17 \x01(\fR\bquestionB\v\n" +
 	"\t_delay_ms\"\xb6\x02\n" +
 	"\x12ListJournalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +

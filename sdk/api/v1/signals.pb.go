@@ -233,15 +233,18 @@ func (x *SendSignalResponse) GetRequest() string {
 // CreateLinkRequest creates a single-use approval page with one button per answer. Every node
 // serves it at /answer/ID.SECRET, without a token.
 type CreateLinkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // the signal to send
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`                              // the job to signal
-	Person        string                 `protobuf:"bytes,4,opt,name=person,proto3" json:"person,omitempty"`                      // who will answer; recorded as the signal's sender
-	Asks          string                 `protobuf:"bytes,5,opt,name=asks,proto3" json:"asks,omitempty"`                          // the question, as plain text; "": the signal's name
-	WithinMs      int64                  `protobuf:"varint,6,opt,name=within_ms,json=withinMs,proto3" json:"within_ms,omitempty"` // validity period; 0: a week
-	Answers       []*Answer              `protobuf:"bytes,7,rep,name=answers,proto3" json:"answers,omitempty"`
-	Sha256        []byte                 `protobuf:"bytes,8,opt,name=sha256,proto3" json:"sha256,omitempty"` // hash of the secret, which the caller keeps
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // the signal to send
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`                              // the job to signal
+	Person    string                 `protobuf:"bytes,4,opt,name=person,proto3" json:"person,omitempty"`                      // who will answer; recorded as the signal's sender
+	Asks      string                 `protobuf:"bytes,5,opt,name=asks,proto3" json:"asks,omitempty"`                          // the question, as plain text; "": the signal's name
+	WithinMs  int64                  `protobuf:"varint,6,opt,name=within_ms,json=withinMs,proto3" json:"within_ms,omitempty"` // validity period; 0: a week
+	Answers   []*Answer              `protobuf:"bytes,7,rep,name=answers,proto3" json:"answers,omitempty"`
+	Sha256    []byte                 `protobuf:"bytes,8,opt,name=sha256,proto3" json:"sha256,omitempty"` // hash of the secret, which the caller keeps
+	// If set, the link answers this question of a durable function instead of sending a signal, and
+	// expires with it. CONFLICT if the question is closed. From cluster version 9.
+	Question      *QuestionRef `protobuf:"bytes,9,opt,name=question,proto3" json:"question,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -332,6 +335,74 @@ func (x *CreateLinkRequest) GetSha256() []byte {
 	return nil
 }
 
+func (x *CreateLinkRequest) GetQuestion() *QuestionRef {
+	if x != nil {
+		return x.Question
+	}
+	return nil
+}
+
+// QuestionRef names a journal entry of the kind question.
+type QuestionRef struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          uint32                 `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`   // the function's position among the job's steps
+	Entry         uint64                 `protobuf:"varint,2,opt,name=entry,proto3" json:"entry,omitempty"` // JournalEntry.number
+	Id            []byte                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`        // JournalEntry.question
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuestionRef) Reset() {
+	*x = QuestionRef{}
+	mi := &file_v1_signals_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuestionRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuestionRef) ProtoMessage() {}
+
+func (x *QuestionRef) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_signals_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuestionRef.ProtoReflect.Descriptor instead.
+func (*QuestionRef) Descriptor() ([]byte, []int) {
+	return file_v1_signals_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *QuestionRef) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *QuestionRef) GetEntry() uint64 {
+	if x != nil {
+		return x.Entry
+	}
+	return 0
+}
+
+func (x *QuestionRef) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
 type Answer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Label         string                 `protobuf:"bytes,1,opt,name=label,proto3" json:"label,omitempty"` // the button's text
@@ -342,7 +413,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_v1_signals_proto_msgTypes[3]
+	mi := &file_v1_signals_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -354,7 +425,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_signals_proto_msgTypes[3]
+	mi := &file_v1_signals_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -367,7 +438,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_v1_signals_proto_rawDescGZIP(), []int{3}
+	return file_v1_signals_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Answer) GetLabel() string {
@@ -387,14 +458,14 @@ func (x *Answer) GetValue() []byte {
 type CreateLinkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	UntilMs       int64                  `protobuf:"varint,2,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the link expires, by the cluster's wall time
+	UntilMs       int64                  `protobuf:"varint,2,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"` // when the link expires, by the cluster's wall time; 0 with a question
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateLinkResponse) Reset() {
 	*x = CreateLinkResponse{}
-	mi := &file_v1_signals_proto_msgTypes[4]
+	mi := &file_v1_signals_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +477,7 @@ func (x *CreateLinkResponse) String() string {
 func (*CreateLinkResponse) ProtoMessage() {}
 
 func (x *CreateLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_signals_proto_msgTypes[4]
+	mi := &file_v1_signals_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +490,7 @@ func (x *CreateLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateLinkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_signals_proto_rawDescGZIP(), []int{4}
+	return file_v1_signals_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateLinkResponse) GetIndex() uint64 {
@@ -460,7 +531,7 @@ const file_v1_signals_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
 	"\bexisting\x18\x03 \x01(\bR\bexisting\x12\x18\n" +
-	"\arequest\x18\x04 \x01(\tR\arequest\"\xe4\x01\n" +
+	"\arequest\x18\x04 \x01(\tR\arequest\"\x99\x02\n" +
 	"\x11CreateLinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +
@@ -469,7 +540,12 @@ const file_v1_signals_proto_rawDesc = "" +
 	"\x04asks\x18\x05 \x01(\tR\x04asks\x12\x1b\n" +
 	"\twithin_ms\x18\x06 \x01(\x03R\bwithinMs\x12,\n" +
 	"\aanswers\x18\a \x03(\v2\x12.fanfold.v1.AnswerR\aanswers\x12\x16\n" +
-	"\x06sha256\x18\b \x01(\fR\x06sha256\"4\n" +
+	"\x06sha256\x18\b \x01(\fR\x06sha256\x123\n" +
+	"\bquestion\x18\t \x01(\v2\x17.fanfold.v1.QuestionRefR\bquestion\"G\n" +
+	"\vQuestionRef\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\rR\x04step\x12\x14\n" +
+	"\x05entry\x18\x02 \x01(\x04R\x05entry\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\fR\x02id\"4\n" +
 	"\x06Answer\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"E\n" +
@@ -489,21 +565,23 @@ func file_v1_signals_proto_rawDescGZIP() []byte {
 	return file_v1_signals_proto_rawDescData
 }
 
-var file_v1_signals_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_v1_signals_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_v1_signals_proto_goTypes = []any{
 	(*SendSignalRequest)(nil),  // 0: fanfold.v1.SendSignalRequest
 	(*SendSignalResponse)(nil), // 1: fanfold.v1.SendSignalResponse
 	(*CreateLinkRequest)(nil),  // 2: fanfold.v1.CreateLinkRequest
-	(*Answer)(nil),             // 3: fanfold.v1.Answer
-	(*CreateLinkResponse)(nil), // 4: fanfold.v1.CreateLinkResponse
+	(*QuestionRef)(nil),        // 3: fanfold.v1.QuestionRef
+	(*Answer)(nil),             // 4: fanfold.v1.Answer
+	(*CreateLinkResponse)(nil), // 5: fanfold.v1.CreateLinkResponse
 }
 var file_v1_signals_proto_depIdxs = []int32{
-	3, // 0: fanfold.v1.CreateLinkRequest.answers:type_name -> fanfold.v1.Answer
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: fanfold.v1.CreateLinkRequest.answers:type_name -> fanfold.v1.Answer
+	3, // 1: fanfold.v1.CreateLinkRequest.question:type_name -> fanfold.v1.QuestionRef
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_v1_signals_proto_init() }
@@ -517,7 +595,7 @@ func file_v1_signals_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_signals_proto_rawDesc), len(file_v1_signals_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -13,6 +13,8 @@ import (
 type Clients[Client, Registrable, SubmitOption any] interface {
 	// Namespace returns the client's namespace.
 	Namespace(c Client) string
+	// FirstURL returns the base URL of the client's first address.
+	FirstURL(c Client) string
 	// HTTPClient returns the client's HTTP client, which may be changed before its first call.
 	HTTPClient(c Client) *http.Client
 	// DefaultLogger returns the logger for a configuration that has none.

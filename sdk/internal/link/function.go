@@ -45,6 +45,9 @@ type Functions[Registrable, Callee, SubmitOption, AnyOption any] interface {
 	// name, to is a submission, and the ID is that of its job. It waits at a limit for at most
 	// timeout, unless that is 0.
 	Send(ctx context.Context, to Callee, q *apiv1.SendSignalRequest, timeout time.Duration) (id string, err error)
+	// LinkToQuestion creates a link for a question of the running function, and returns its URL. link
+	// is an *sdk.Link[any], and typ a nil pointer to the type of its answers.
+	LinkToQuestion(ctx context.Context, name string, question *apiv1.QuestionRef, typ, link any) (string, error)
 	// ReadReceipt returns the document of apiv1.JournalRef.receipt for the running step.
 	ReadReceipt(ctx context.Context) ([]byte, error)
 	// Refusal returns the *sdk.APIError for a recorded rejection of Send.

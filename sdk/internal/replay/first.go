@@ -16,9 +16,9 @@ type Case struct {
 }
 
 // First waits for the earliest of several cases and returns its position. For a signal it also
-// returns the error of decoding it, if there is one.
-func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
-	x.enter("first")
+// returns the error of decoding it, if there is one. name is that of its entry.
+func (x *Execution) First(name string, cases []Case) (winner int, failure *apiv1.TaskError) {
+	x.enter(name)
 	defer x.leave()
 	if len(cases) == 0 || len(cases) > maxAwaited {
 		x.Fail(&MisuseError{fmt.Sprintf("First has %d futures, and needs 1 to %d", len(cases), maxAwaited)})
@@ -30,7 +30,7 @@ func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
 			r.Cases[i].Entry = x.numberOf(c.Entry)
 		}
 	}
-	e := x.findWait("first", r, r.Cases)
+	e := x.findWait(name, r, r.Cases)
 	if e.sum == r.Sum {
 		x.awaitWait(e, nil)
 	} else {

@@ -21,6 +21,7 @@ const (
 	kindInput        = "input"
 	kindMarker       = "marker"
 	kindReply        = "reply"
+	kindQuestion     = "question"
 )
 
 // Limits of the cluster, and of one write.
@@ -59,6 +60,8 @@ type Entry struct {
 	added   bool
 	copied  bool   // from another job, whose inputs need not be those of this one
 	delayMS *int64 // nil if the node does not tell
+
+	question []byte // the ID of a question
 
 	met      bool // the function has reached it
 	seen     bool // the function knows that it has failed
@@ -130,7 +133,7 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 	for _, m := range all {
 		if m.Number == x.written+1 {
 			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
-				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, Job: m.Job})
+				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, question: m.Question, Job: m.Job})
 			x.written++
 			if m.Kind == kindCompensation && !m.Copied {
 				x.undoBytes += m.Size
@@ -252,7 +255,7 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 		x.record(id, r)
 		x.seen = nil
 	}
-	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added, met: true}
+	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added, question: r.Question, met: true}
 	x.add(e)
 	if !e.added {
 		x.cursor = e.number

@@ -3,6 +3,7 @@ package replay
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ type RunningStep struct {
 	started     time.Time
 	retry       []byte // see StepOptions
 	Pure        bool   // likewise
+	question    []byte // likewise
 }
 
 // MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.
@@ -73,6 +75,9 @@ func StepOf(ctx context.Context) (s *RunningStep, own bool) {
 // KeySuffix returns what the idempotency key of a step adds to that of its function.
 func (s *RunningStep) KeySuffix() string {
 	suffix := "#" + s.name + "#" + strconv.FormatUint(s.occurrence, 10)
+	if s.question != nil { // after a rewind, the same step sends the link of another question
+		suffix += "#" + hex.EncodeToString(s.question[:8])
+	}
 	if s.run > 0 {
 		return "@" + strconv.FormatUint(s.run, 10) + suffix
 	}
@@ -86,6 +91,9 @@ type StepOptions struct {
 	TimeoutMS int64
 	// Differs is set for a message. It reports whether a receipt shows another one that has had its effect.
 	Differs func(receipt []byte) bool
+	// Question is the ID of the question whose link the step sends. A wait may run such a step, so it
+	// is not the next step for a compensation that was registered ahead.
+	Question []byte
 }
 
 // Step returns the recorded outcome of a step, after running and recording it if there is none. It
@@ -94,7 +102,7 @@ func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run
 	x.enter(name)
 	defer x.leave()
 	id := x.next(name)
-	if !opts.Pure {
+	if !opts.Pure && opts.Question == nil {
 		x.begin(name)
 		x.keepPromise(id)
 	}
@@ -137,7 +145,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 		x.halt(Outcome{Suspended: true})
 	}
 	x.PublishViews()
-	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry, opts.Pure}
+	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry, opts.Pure, opts.Question}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
 	if x.halted.Load() { // on a goroutine of the step, whose work is thus missing from the result
 		runtime.Goexit()

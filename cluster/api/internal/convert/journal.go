@@ -64,6 +64,9 @@ func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []stri
 		if version >= fsm.VersionSignalBatches {
 			out.SignalOrder = r.GetSignalOrder()
 		}
+		if version >= fsm.VersionQuestions {
+			out.Question = r.GetQuestion()
+		}
 		if r.GetValue() != nil {
 			if out.Value, err = ParseValue("the value", r.Value); err != nil {
 				return err
@@ -157,6 +160,8 @@ func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 		out.Order = e.Seq
 	case "timer", "signal", "reply":
 		out.DelayMs = new(max(e.DueMS-e.StartedMS, 0))
+	case "question":
+		out.Question = e.Question[:]
 	case "first":
 		if e.Finished() {
 			out.Won = &apiv1.JournalCase{Entry: e.Cases[0].Entry, Signal: e.Cases[0].Signal}

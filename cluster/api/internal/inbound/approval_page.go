@@ -155,6 +155,9 @@ func (a *approvals) serveLocal(ctx context.Context, eng *engine.Engine, name str
 	} else if err != nil {
 		return nil
 	}
+	if page := closedQuestionPage(link); page != nil {
+		return page
+	}
 	if answer > 0 {
 		err := eng.UseLink(ctx, &fsmpb.UseLink{Job: id[:], Sha256: sum, Answer: answer})
 		var no *fsm.Refusal
@@ -168,6 +171,9 @@ func (a *approvals) serveLocal(ctx context.Context, eng *engine.Engine, name str
 		case errors.As(err, &no):
 			if link, err = a.link(id, sum); err != nil {
 				return over
+			}
+			if page := closedQuestionPage(link); page != nil {
+				return page
 			}
 			if link.Chosen == 0 {
 				return &approvalPage{
@@ -192,6 +198,26 @@ func (a *approvals) serveLocal(ctx context.Context, eng *engine.Engine, name str
 	default:
 		return &approvalPage{Title: title, Link: link, Open: true}
 	}
+}
+
+// closedQuestionPage returns the page of a link whose question is closed, unless the question has this
+// link's answer. Otherwise it returns nil.
+func closedQuestionPage(link *signals.Link) *approvalPage {
+	page := &approvalPage{Title: "This question is closed", Link: link, status: http.StatusGone}
+	switch {
+	case link.Question == signals.QuestionAnswered && link.Chosen == 0:
+		page.Note = "It has already been answered through another link, and only that answer counts."
+	case link.Question == signals.QuestionExpired:
+		page.Note = "The time to answer it has expired."
+	case link.Question == signals.QuestionGone:
+		page.Note = "The workflow no longer waits for this answer. If it asks again, you will get a new link."
+	default:
+		return nil
+	}
+	if link.Chosen > 0 {
+		page.Said = link.Answers[link.Chosen-1].Label
+	}
+	return page
 }
 
 func (a *approvals) link(id fsm.JobID, sum []byte) (*signals.Link, error) {

@@ -181,6 +181,12 @@ func (h *history) addEntry(n *Node) {
 	case "timer", "signal", "first", "reply":
 		h.add(e.GetStartedMs(), n, Waiting, "wait started", "")
 		ended = "wait ended"
+	case "question":
+		h.add(e.GetStartedMs(), n, Waiting, "question asked", "")
+		ended = "question answered"
+		if e.GetError() != nil {
+			ended = "question closed"
+		}
 	case "step":
 		ended = string(n.Look())
 	default:

@@ -1,0 +1,88 @@
+package journal
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+)
+
+// A question is an entry that one of its links finishes (package signals). The function learns the
+// outcome only from a wait, of the kind job.EntryFirst, that the question wins.
+//
+// A retry that repeats such a wait must ask again. Cutting the journal back to the question would do
+// that, but would also repeat the calls in between. So the entry stays, and its outcome becomes
+// "withdrawn", which no remaining entry can contradict. The worker then appends a new question.
+
+const errorWithdrawn = "fanfold.QuestionWithdrawn"
+
+// withdrawnSeq makes a withdrawn question win its wait, also against a timer that has long expired.
+const withdrawnSeq = 1
+
+// expireQuestion finishes question n, which is due. The caller saves the header.
+func (f function) expireQuestion(h *job.Journal, n uint64, e *job.Entry) {
+	e.Seq = meta.SeqAt(e.DueMS)
+	f.finish(h, n, e, job.Value{}, &fsmpb.Error{
+		Type:    job.ErrorWaitTimeout,
+		Message: fmt.Sprintf("question %s got no answer within %v", e.Name, workflow.Millis(e.DueMS-e.StartedMS)),
+	})
+}
+
+// takeOutcome notes that question n has won a wait, and returns the error of that wait. A timeout
+// fails it, so that a plain retry repeats it. The caller saves the header.
+func (f function) takeOutcome(h *job.Journal, n, wait uint64) *fsmpb.Error {
+	e := f.entry(n)
+	if !e.Finished() {
+		f.expireQuestion(h, n, e)
+	}
+	if e.TakenBy == 0 {
+		e.TakenBy = wait
+		f.put(n, e)
+	}
+	if e.Err.GetType() == job.ErrorWaitTimeout {
+		return e.Err
+	}
+	return nil
+}
+
+// cancelQuestion closes question n, which has not finished, at the function's request.
+func (f function) cancelQuestion(n uint64, e *job.Entry) {
+	h := f.header()
+	e.Seq = withdrawnSeq
+	f.finish(h, n, e, job.Value{}, &fsmpb.Error{Type: errorWithdrawn, Message: "withdrawn by the function"})
+	f.save(h)
+}
+
+// withdraw replaces the outcome of a question, unless one of the first keep entries has taken it. It
+// reports whether it has changed e, which may be of any kind.
+func (f function) withdraw(e *job.Entry, keep uint64) bool {
+	taken := e.TakenBy != 0 && e.TakenBy <= keep
+	if e.Kind != job.EntryQuestion || taken {
+		return false
+	}
+	e.TakenBy = 0
+	if e.Err.GetType() != errorWithdrawn {
+		e.Value = job.Value{} // never a blob
+		e.Err = &fsmpb.Error{Type: errorWithdrawn, Message: "withdrawn by a retry or fork: a wait for it asks again"}
+		e.FinishedMS = f.t.Now
+		e.Seq = withdrawnSeq
+	}
+	return true
+}
+
+// withdrawAfterCut is withdraw for entry n of a journal that a retry or rewind has cut. It has the
+// precondition of truncate.
+func (f function) withdrawAfterCut(h *job.Journal, n uint64, e *job.Entry) {
+	// Nothing has acted on such an answer, and dropping a no would let another person say yes.
+	unusedAnswer := e.Finished() && e.Err == nil && e.TakenBy == 0
+	before := e.Size()
+	if unusedAnswer || !f.withdraw(e, h.Count) {
+		return
+	}
+	h.Bytes = h.Bytes - before + e.Size()
+	f.j.Bytes = f.j.Bytes - before + e.Size()
+	f.j.Dirty = true
+	f.put(n, e)
+}

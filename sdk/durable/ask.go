@@ -1,0 +1,180 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+)
+
+const (
+	// These precede the name of a question in the names of its steps and of its wait.
+	sendPrefix = "ask "
+	waitPrefix = "answer to "
+
+	defaultQuestionTimeout = 7 * 24 * time.Hour
+)
+
+// Question is what a function has asked with [Ask]. Wait for it with Get, or with [First]. It is valid
+// only in the function that asked it.
+type Question[T any] struct {
+	question
+	answer sdk.Received[T]
+}
+
+// question is the part of a Question that does not depend on its type.
+type question struct {
+	future
+	name       string
+	link       sdk.Link[any]
+	typ        any         // a nil pointer to the type of the answers
+	recipients []recipient // one for each person, in the order in which they were asked
+}
+
+type recipient struct {
+	person string
+	send   func(ctx context.Context, url string) error
+}
+
+// Ask asks a person by an approval link (an awakeable). The answer counts for this question and no
+// other, and no signal can stand in for it.
+//
+//	answer, err := durable.Ask(ctx, "pay", sdk.Link[bool]{
+//		For:     "ann",
+//		Asks:    fmt.Sprintf("Pay %d EUR?", amount),
+//		Answers: []sdk.Answer[bool]{{Label: "Pay", Value: true}, {Label: "Decline"}},
+//	}, func(ctx context.Context, url string) error {
+//		return mailer.Send(ctx, sdk.Key(ctx), "ann@example.org", url)
+//	}).Get(ctx)
+//
+// send delivers the link. It runs as a [Step], whose name is "ask" and that of the question, and gets
+// a new link in each attempt. All of them work until the question closes: with its first answer,
+// link.Within after Ask, or when the function cancels it, ends or continues as new.
+//
+// A retry, rewind or fork of the job withdraws a question that is unanswered, or whose wait it
+// repeats. The next wait then asks again: send runs with a new link and another [sdk.Key].
+//
+// A question is identified like a step, by a name of 1 to 245 bytes. link.Asks must state all that is
+// being approved, and a replay must pass the same text. Ask creates links with [sdk.ClientOf], and
+// needs cluster version 9.
+func Ask[T any](
+	ctx context.Context, name string, link sdk.Link[T], send func(ctx context.Context, url string) error,
+) *Question[T] {
+	q := &Question[T]{question: question{
+		name:       name,
+		link:       sdk.Link[any]{Asks: link.Asks, Within: link.Within, At: link.At},
+		typ:        (*T)(nil),
+		recipients: []recipient{{link.For, send}},
+	}}
+	q.future = future{into: &q.answer, question: &q.question}
+	for _, a := range link.Answers {
+		q.link.Answers = append(q.link.Answers, sdk.Answer[any]{Label: a.Label, Value: a.Value})
+	}
+	q.ask(ctx)
+	return q
+}
+
+// Get waits for the answer. It may be called more than once. The error matches [ErrTimeout] if nobody
+// has answered in time, and is a [*StepError] if the question could not be sent.
+func (q *Question[T]) Get(ctx context.Context) (sdk.Received[T], error) {
+	executionOf(ctx, "Get")
+	first(ctx, waitPrefix+q.name, []Awaitable{q})
+	return q.answer, q.err
+}
+
+// Send sends another link for the same question: a reminder, or to a second person of whom either may
+// answer. It is a step like that of [Ask]. If the question has closed, send is not called. After an
+// error, the question stays open.
+func (q *Question[T]) Send(ctx context.Context, person string, send func(ctx context.Context, url string) error) error {
+	if q.done { // an entry after a wait that has timed out would keep a retry from asking again
+		return nil
+	}
+	if err := q.sendLink(ctx, recipient{person, send}); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(q.recipients, func(r recipient) bool { return r.person == person }) {
+		q.recipients = append(q.recipients, recipient{person, send})
+	}
+	return nil
+}
+
+// Cancel closes the question and its links when the function next runs a step or waits. Unless the
+// function already has its outcome, Get then returns an error.
+func (q *Question[T]) Cancel(ctx context.Context) {
+	if !q.done {
+		q.close(ctx, fmt.Errorf("question %s was canceled", q.name))
+	}
+}
+
+func (q *question) close(ctx context.Context, err error) {
+	executionOf(ctx, "Cancel").Withdraw(q.entry)
+	q.done = true
+	q.err = err
+}
+
+// ask opens the question and sends a link to each recipient. It fails if nobody has got one.
+func (q *question) ask(ctx context.Context) {
+	x := executionOf(ctx, "Ask")
+	if limit := dag.MaxName - len(waitPrefix); len(q.name) > limit {
+		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("question %.80q: its name is limited to %d bytes", q.name, limit)})
+	}
+	q.entry = x.Ask(q.name, q.link.Asks, cmp.Or(q.link.Within, defaultQuestionTimeout))
+	var failures []error
+	for _, r := range q.recipients {
+		if err := q.sendLink(ctx, r); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) == len(q.recipients) {
+		q.close(ctx, failures[0])
+	}
+}
+
+// sendLink runs the step that creates and sends one link. The URL is a secret, and so is not recorded.
+func (q *question) sendLink(ctx context.Context, to recipient) error {
+	ref := executionOf(ctx, "Send").QuestionRef(q.entry)
+	link := q.link
+	link.For = to.person
+	link.Within = 0 // it expires with the question
+	run := func(ctx context.Context) (any, error) {
+		if link.Asks == "" {
+			return nil, sdk.Permanent(errors.New("a question needs a text: set Link.Asks to what is to be approved"))
+		}
+		url, err := linked.Functions.LinkToQuestion(ctx, q.name, ref, q.typ, &link)
+		switch {
+		case errors.Is(err, sdk.ErrConflict):
+			return "the question is closed", nil
+		case errors.Is(err, sdk.ErrInvalid), errors.Is(err, sdk.ErrTooLarge):
+			return nil, sdk.Permanent(err)
+		case err != nil:
+			return nil, err
+		}
+		return "sent to " + to.person, to.send(ctx, url)
+	}
+	return step(ctx, sendPrefix+q.name, replay.StepOptions{Question: ref.Id}, run, new(string))
+}
+
+// settle takes the outcome of a question that has won a wait, and reports whether it has one. If it
+// was withdrawn, settle asks again.
+func (q *question) settle(ctx context.Context) bool {
+	if q.done {
+		return true
+	}
+	failure := replay.Of(ctx).Answer(q.entry, decoder(ctx, "answer", q.into))
+	if failure.GetType() == replay.ErrorWithdrawn {
+		q.ask(ctx)
+		return q.done
+	}
+	if failure != nil {
+		q.err = fmt.Errorf("%w: %s", ErrTimeout, failure.Message)
+	}
+	q.done = true
+	return true
+}

@@ -1,0 +1,78 @@
+package replay
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+const (
+	// versionQuestions is the cluster version that has questions.
+	versionQuestions = 9
+	questionIDBytes  = 16
+)
+
+// ErrorWithdrawn is the type of Entry.Err for a question that was canceled, or that a retry or fork
+// has closed.
+const ErrorWithdrawn = "fanfold.QuestionWithdrawn"
+
+// Ask opens a question with the next write. The timeout must not be 0.
+func (x *Execution) Ask(name, text string, timeout time.Duration) *Entry {
+	x.enter(name)
+	defer x.leave()
+	hash := sha256.Sum256([]byte(text))
+	sum := binary.BigEndian.Uint64(hash[:])
+	id := x.next(name)
+	if e := x.find(id, kindQuestion); e != nil {
+		// This holds in a fork too: the yes to one amount must not approve the amount of a new input.
+		if mayBeAnswered := e.Err == nil; mayBeAnswered && e.sum != sum {
+			x.mismatch(kindQuestion, e, "it was recorded with another text: keep that for older jobs with Changed")
+		}
+		return e
+	}
+	if x.dry == nil && x.host().ClusterVersion() < versionQuestions {
+		err := errors.New("durable.Ask needs cluster version 9: run `fanfold cluster upgrade finish`")
+		x.halt(Outcome{Err: &HeldError{x.reached.Load() + 1, err}})
+	}
+	r := &apiv1.JournalRecord{
+		Kind: kindQuestion, Sum: sum, DelayMs: x.timeoutMS(name, timeout), Question: make([]byte, questionIDBytes),
+	}
+	rand.Read(r.Question)
+	return x.append(id, r)
+}
+
+// QuestionRef names a question for its links.
+func (x *Execution) QuestionRef(e *Entry) *apiv1.QuestionRef {
+	return &apiv1.QuestionRef{Step: x.host().Assignment().GetTask().GetStep(), Entry: x.numberOf(e), Id: e.question}
+}
+
+// Withdraw closes a question, with the next write.
+func (x *Execution) Withdraw(e *Entry) {
+	x.enter(e.name)
+	defer x.leave()
+	if n := x.numberOf(e); !e.finished {
+		x.cancels = append(x.cancels, n)
+	}
+	if len(x.cancels) >= maxRunningCalls { // the limit of one write
+		x.flush()
+	}
+}
+
+// Answer passes the answer to a question to into, or returns why it has none. Precondition: the
+// question has won a First. Before that, a retry could still change its outcome.
+func (x *Execution) Answer(e *Entry, into Decoder) *apiv1.TaskError {
+	x.enter(e.name)
+	defer x.leave()
+	if !e.finished { // the answer has come after the execution had read the question
+		x.stopIfDry()
+		x.refresh([]uint64{e.number})
+	}
+	if e.Err == nil {
+		x.decode(e, x.value(e), into)
+	}
+	return e.Err
+}
