@@ -30,7 +30,8 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 }
 
 // Retry runs the failed and canceled steps of a finished job again, and keeps those that succeeded.
-// It returns [ErrNotEnded] for an unfinished job.
+// It returns [ErrNotEnded] for an unfinished job. It logs a warning if the retry repeats effects that
+// were not compensated, such as the earlier runs of a loop, or if another job has taken its [JobKey].
 //
 //go:noinline
 func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
@@ -44,6 +45,9 @@ func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFro
 // the step that has begun. For a called function that has failed, it retries the top-level job,
 // which resumes the call: await that job. A message that was sent is not sent again, and a changed
 // one holds the job until `fanfold job retry --resend`.
+//
+// A rewind can repeat successful calls and drop compensations. RetryFrom does so, and logs a warning
+// that names them. [Client.Explain] suggests a rewind only if there are none.
 func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
 	var answer *apiv1.RetryJobResponse
 	err := c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

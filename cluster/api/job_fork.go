@@ -148,7 +148,14 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 		return nil, err
 	}
 	plan, partial, err := v.RetryPlanFrom(id, q.GetRetryFrom())
-	return &apiv1.PreviewRerunResponse{Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index()}, err
+	if err != nil {
+		return nil, err
+	}
+	effects, err := v.RetryEffects(id, q.GetRetryFrom())
+	return &apiv1.PreviewRerunResponse{
+		Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index(),
+		Warnings: effects.Warnings, Signals: effects.Signals, UnsafeRewind: effects.UnsafeRewind,
+	}, err
 }
 
 func (s *server) previewFork(

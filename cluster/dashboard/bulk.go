@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -92,6 +93,8 @@ type bulkView struct {
 	Rate      int    // jobs per second
 	Rejected  uint64
 	Rejection string
+	Warned    uint64
+	Warning   string
 }
 
 // bulk shows the confirmation for an action on selected rows or on a whole filter, with the number
@@ -151,6 +154,8 @@ func (d *dashboard) countBulk(ctx context.Context, v *bulkView, op *apiv1.BulkOp
 		v.Skipped += page.GetSkipped()
 		v.Rejected += page.GetRejected()
 		v.Rejection = cmp.Or(page.GetLastRejection(), v.Rejection)
+		v.Warned += page.GetWarned()
+		v.Warning = cmp.Or(page.GetLastWarning(), v.Warning)
 		v.Cutoff = page.GetCutoff()
 		if page.GetNextPageToken() == "" {
 			return nil
@@ -171,11 +176,25 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 		case err == nil && bulks[v.Do].appliesTo(j):
 			v.IDs = append(v.IDs, id)
 			v.Jobs++
+			d.warnOfRetry(ctx, v, id)
 		default:
 			v.Skipped++
 		}
 	}
 	return nil
+}
+
+// warnOfRetry adds the warnings for a selected job, if the action is a retry.
+func (d *dashboard) warnOfRetry(ctx context.Context, v *bulkView, id string) {
+	if v.Do != "retry" {
+		return
+	}
+	// The retry itself reports a rejection.
+	plan, _ := call(ctx, d.api.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id, Namespace: v.Namespace})
+	if warnings := plan.GetWarnings(); len(warnings) > 0 {
+		v.Warned++
+		v.Warning = "job " + id + ": " + strings.Join(warnings, "; ")
+	}
 }
 
 // applyBulk applies an action to the jobs that were selected, or starts the bulk operation whose

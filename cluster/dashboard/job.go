@@ -170,6 +170,7 @@ type selection struct {
 	Failures []items.Group    // of a map or fold
 	Slowest  []*apiv1.Attempt // of a map
 	Values   jobValues        // of a job or journal entry
+	Rewinds  []rewindOffer    // of a journal entry
 }
 
 func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState) *selection {
@@ -181,6 +182,7 @@ func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState)
 	if n.Step == nil {
 		if n.Entry != nil {
 			s.Values = d.entryValues(ctx, n)
+			s.Rewinds = d.rewindOffers(ctx, n)
 		} else if n.Child != nil {
 			s.Values = d.jobValues(ctx, n.Child)
 		}

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strings"
 
+	"connectrpc.com/connect"
+
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -24,6 +26,10 @@ func changeInput(ctx context.Context, api apiv1connect.FanfoldHandler, form url.
 }
 
 func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+	// The job may have moved on since the page of the confirmation was shown.
+	if harm := rewindHarm(ctx, api, form.Get("namespace"), form.Get("name"), form.Get("entry")); harm != "" {
+		return "", connect.NewError(connect.CodeFailedPrecondition, errors.New("nothing was changed, because "+harm))
+	}
 	_, err := call(ctx, api.RetryJob, &apiv1.RetryJobRequest{
 		Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("entry"), Resend: form.Has("resend"),
 	})

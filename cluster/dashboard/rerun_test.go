@@ -27,6 +27,11 @@ func (n *rerunNode) PreviewRerun(_ context.Context, r *connect.Request[apiv1.Pre
 	if n.refusal != nil {
 		return nil, n.refusal
 	}
+	if from := r.Msg.GetRetryFrom(); from != "" && r.Msg.GetFork() == nil {
+		return answer(&apiv1.PreviewRerunResponse{
+			Warnings: []string{"repeats " + evil}, Signals: []string{"approved " + evil}, UnsafeRewind: from == "charge",
+		})
+	}
 	steps := []*apiv1.RerunStep{{Name: "pay", Action: "KEEP", Reason: "it succeeded"}}
 	switch fork := r.Msg.GetFork(); {
 	case fork == nil:
@@ -87,6 +92,57 @@ func TestRetry_ShowsThePlanBeforeItActs(t *testing.T) {
 	_, to, _ := submit(t, at, page, form)
 	if to != "job?id="+id || !slices.Equal(n.done, []string{"retry " + id}) {
 		t.Errorf("did %q and went to %q", n.done, to)
+	}
+}
+
+func TestRetry_OffersOnlyASafeRewind(t *testing.T) {
+	n, at := serveRerun(t)
+	page := "retry?id=" + id + "&from="
+	if form := confirmation(t, at+page+"charge"); form.Has("do") {
+		t.Errorf("the unsafe rewind has the form %v", form)
+	}
+	_, body := get(t, at+page+"charge")
+	for _, want := range []string{"repeats " + evil, "approved " + evil, "Deploy compatible code"} {
+		if !strings.Contains(html.UnescapeString(body), want) {
+			t.Errorf("the page lacks %q:\n%s", want, body)
+		}
+	}
+	form := confirmation(t, at+page+"ship")
+	for _, entry := range []string{"ship", "charge"} {
+		form.Set("entry", entry)
+		submit(t, at, page+"ship", form)
+		if len(n.done) != 1 {
+			t.Errorf("after the rewind to %s, it has done %q", entry, n.done)
+		}
+	}
+}
+
+// heldNode has a held function, whose rewind to entry 42 is unsafe.
+type heldNode struct{ functionNode }
+
+func (n heldNode) ListJournal(
+	ctx context.Context, r *connect.Request[apiv1.ListJournalRequest],
+) (*connect.Response[apiv1.ListJournalResponse], error) {
+	res, err := n.functionNode.ListJournal(ctx, r)
+	res.Msg.Held = "held"
+	return res, err
+}
+
+func (heldNode) PreviewRerun(
+	_ context.Context, r *connect.Request[apiv1.PreviewRerunRequest],
+) (*connect.Response[apiv1.PreviewRerunResponse], error) {
+	unsafe := r.Msg.GetRetryFrom() == "agent:42"
+	return answer(&apiv1.PreviewRerunResponse{Warnings: []string{"repeats charge"}, UnsafeRewind: unsafe})
+}
+
+func TestJob_HasAButtonOnlyForASafeRewind(t *testing.T) {
+	s := httptest.NewServer(New(heldNode{functionNode{&node{leader: "n1"}, 1000}}))
+	t.Cleanup(s.Close)
+	for entry, safe := range map[string]bool{"42": false, "43": true} {
+		_, body := get(t, s.URL+Path+"job?id="+id+"&step=agent&shard="+entry)
+		if strings.Contains(body, "Retry from here…") != safe || strings.Contains(body, "repeats charge") == safe {
+			t.Errorf("entry %s, safe %t:\n%s", entry, safe, body)
+		}
 	}
 }
 

@@ -123,7 +123,7 @@ func failing(tk *job.Task) bool {
 
 // stuck reports whether a function is held, or keeps failing.
 func (c Candidate) stuck(function dag.StepID) bool {
-	return failing(&c.j.Steps[function].Task) || c.z.v.holdOf(c.j, uint32(function)) != nil
+	return failing(&c.j.Steps[function].Task) || c.z.v.storedHold(c.j, uint32(function)) != nil
 }
 
 // LeftToParent reports whether a failed child job cannot be retried alone, while its top-level job
@@ -178,6 +178,11 @@ func (c Candidate) Rewind(from string) (cut *fsmpb.JournalCut, rejection string)
 	}
 	record.Must(err)
 	return cut, ""
+}
+
+// RetryWarning returns the warnings of the job's RetryEffects, or "". cut is nil, or from Rewind.
+func (c Candidate) RetryWarning(cut *fsmpb.JournalCut) string {
+	return joinNotes(c.z.v.walkRetry(c.ID, cut).effects().Warnings, "")
 }
 
 // Selected describes the job for an AdvanceBulk command. If doing is not nil, the command will skip

@@ -101,11 +101,12 @@ func (v View) describeCut(ref record.TaskRef, cut *fsmpb.JournalCut) string {
 	return fmt.Sprintf("it runs again from entry %d of %d (%s %s)", cut.Entry, count, e.Kind, entryLabel(e.Name, e.Occurrence))
 }
 
-// RetryNote returns a warning if a plain retry of a job would replay the error that has failed it.
+// RetryNote returns the warnings of a plain retry: its RetryEffects, and that it would replay the
+// error that has failed the job.
 func (v View) RetryNote(id record.JobID) (note string, err error) {
 	defer record.Catch(&err)
 	if j := job.ReadJob(v.Disk, id); j != nil {
-		note = v.retryNote(j, v.StoredGraph(j.Graph))
+		note = joinNotes(v.walkRetry(id, nil).effects().Warnings, v.retryNote(j, v.StoredGraph(j.Graph)))
 	}
 	return note, nil
 }
@@ -120,7 +121,8 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 		return ""
 	}
 	kept := h.FirstUndoable(v.Disk, ref) - 1
-	retries, lastFailed := kept < h.Count || len(h.Running) > 0 || h.Failing != nil, ""
+	retries := kept < h.Count || len(h.Running) > 0 || h.Failing != nil
+	var lastFailed uint64
 	descended := false
 	for n := uint64(1); n <= kept; n++ {
 		e := job.ReadEntry(v.Disk, ref, n)
@@ -134,34 +136,23 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 		case e.Err == nil:
 		case n == kept && e.RetriedIfLast(), e.Kind == job.EntryCall && !e.Copied && (e.HandledBy == 0 || e.HandledBy > kept):
 			retries = true
+		case strings.Contains(message, e.Err.Message):
+			return v.replayAdvice(j, n)
 		default:
-			from := strconv.FormatUint(n, 10)
-			if len(g.FunctionSteps()) > 1 {
-				from = g.Steps[ref.Step].Name + ":" + from
-			}
-			verb := "retry"
-			if e.Kind == job.EntryReply && (v.State.Version < meta.VersionMessages || !e.Rejected()) {
-				// under the same key, the request would have the same outcome
-				verb = "fork"
-			}
-			lastFailed = fmt.Sprintf("a plain retry only replays the recorded error of %s %s: to run it again, use `fanfold job %s %s --from %s`",
-				e.Kind, entryLabel(e.Name, e.Occurrence), verb, j.ID, from)
-			if strings.Contains(message, e.Err.Message) {
-				return lastFailed
-			}
+			lastFailed = n
 		}
 	}
 	switch {
 	case retries || h.Count == 0 || j.Steps[ref.Step].Attempts != 1: // otherwise it has not returned the error
 		return ""
-	case lastFailed != "":
-		return lastFailed
+	case lastFailed != 0:
+		return v.replayAdvice(j, lastFailed)
 	}
 	return noteOfReplay
 }
 
 const noteOfReplay = "a plain retry replays the recorded results, and fails again unless the code has changed: " +
-	"`fanfold job retry --from ENTRY` runs entries again"
+	"`fanfold job retry --from ENTRY --dry-run` shows what a rewind would repeat"
 
 // forkCut returns the entry that a fork starts from, or nil if from names no entry but a step.
 func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut, error) {

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
@@ -55,9 +54,17 @@ func (v View) RetryPlanFrom(id record.JobID, from string) (plan []RerunStep, par
 func (v View) RewindNote(id record.JobID, cut *fsmpb.JournalCut) (note string, err error) {
 	defer record.Catch(&err)
 	if rewind, r := v.PlanRewind(id, cut); r == nil { // the command reports a refusal
-		note = v.describeRewind(rewind)
+		note = joinNotes(v.walkRetry(id, cut).effects().Warnings, v.describeRewind(rewind))
 	}
 	return note, nil
+}
+
+// joinNotes makes one text of warnings and a note that may be empty.
+func joinNotes(warnings []string, note string) string {
+	if note != "" {
+		warnings = append(warnings, note)
+	}
+	return strings.Join(warnings, "; ")
 }
 
 func (v View) describeRewind(rewind *manage.Rewind) string {
@@ -102,16 +109,4 @@ func (v View) retryNoteOfCall(j *job.Job, call *job.Entry) string {
 		return note
 	}
 	return ""
-}
-
-// rewindAdvice returns the end of the explanation of a hold.
-func (x *explainer) rewindAdvice(hold *job.Hold) string {
-	h := job.ReadJournal(x.v.Disk, x.j.Ref(x.step))
-	nothingToCut := hold.Entry <= min(h.Run, 1) || hold.Entry > h.Count && h.BegunStep() == nil
-	hasAdvice := strings.Contains(hold.Reason, wording.RewindCommand)
-	if nothingToCut || hasAdvice || x.v.State.Version < meta.VersionRewind {
-		return ""
-	}
-	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`, "+
-		"first with --dry-run", x.j.ID, x.sp.Step.Name, hold.Entry)
 }

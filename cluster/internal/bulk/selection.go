@@ -199,6 +199,15 @@ func inCompensation(c fsm.Candidate) bool {
 	return ok && inCompensation(parent)
 }
 
+// warning returns what a retry or rewind of this job alone would warn of, or "".
+func (s *Selection) warning(c fsm.Candidate, selected *fsmpb.BulkJob) string {
+	runsAgain := s.Action == fsmpb.Bulk_RETRY || s.Action == fsmpb.Bulk_REWIND
+	if !runsAgain || selected == nil || selected.Rejection != "" {
+		return ""
+	}
+	return c.RetryWarning(selected.From)
+}
+
 // Preview counts the jobs of one scan that starts after an ID.
 func (s *Selection) Preview(v *fsm.View, after fsm.JobID) (*apiv1.PreviewBulkResponse, error) {
 	if s.cutoffMS == 0 {
@@ -218,6 +227,10 @@ func (s *Selection) Preview(v *fsm.View, after fsm.JobID) (*apiv1.PreviewBulkRes
 			res.Workflows = append(res.Workflows, counts[workflow])
 		default:
 			counts[workflow].Jobs++
+		}
+		if warning := s.warning(c, selected); warning != "" {
+			res.Warned++
+			res.LastWarning = "job " + c.ID.String() + ": " + warning
 		}
 		return true
 	})

@@ -32,6 +32,13 @@ func (f *Facts) deadJobs() (all []found) {
 		} else if w.OneError && !f.MoreDead { // or one retry would also repeat jobs that failed for another reason
 			p.Advice = "Fix the cause and retry them before their retention ends, or discard them."
 			p.Command = f.command("dead", "retry", "--workflow", name)
+			if f.needsReview[name] {
+				p.Advice = "A retry may repeat effects. Read the warnings of its dry run, then retry or discard them."
+				p.Command = f.command("job", "retry", p.Job, "--dry-run")
+				if f.HasBulk {
+					p.Command = f.command("bulk", "retry", "--workflow", name, "--dry-run")
+				}
+			}
 		}
 		all = append(all, found{p, name})
 	}

@@ -17,7 +17,7 @@ func (f *Facts) heldFunctions() (all []found) {
 			Severe: true, Title: "Function " + h.Task + " has held jobs", Task: h.Task, Job: h.Job.String(), SinceMs: h.SinceMS,
 			Evidence: fmt.Sprintf("Held jobs: %s. The oldest is at entry %d: %s.", humanize.Count(uint64(h.Jobs)), h.Entry, h.Reason),
 			Advice: "Roll back the deploy, or deploy code that fits. The jobs then continue by themselves. " +
-				"If that code will not return, rewind each job with the command that its explanation gives.",
+				"If that code will not return, the explanation of each job says whether to rewind or cancel it.",
 			Command: f.command("explain", h.Job.String()),
 		}, h.Task})
 	}

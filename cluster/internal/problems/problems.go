@@ -48,8 +48,9 @@ type Facts struct {
 	ClusterFull bool // the cluster has reached its quota
 	HasBulk     bool // the cluster version has bulk operations, and can lift pauses
 
-	endpoints []endpoint
-	scheduled map[fsm.Route]string // a schedule that needs each route
+	needsReview map[string]bool // workflows whose dead jobs may repeat effects when they are retried
+	endpoints   []endpoint
+	scheduled   map[fsm.Route]string // a schedule that needs each route
 }
 
 // Survey is what the metrics export.

@@ -30,7 +30,23 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 	if f.FailedCompensations, f.MissingCompensations, err = v.FailedCompensations(f.Namespace); err != nil {
 		return err
 	}
+	f.reviewRetries(v)
 	return cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readEndpoints(v))
+}
+
+// maxWorkflowsReviewed limits the workflows whose dead jobs are examined. Fewer are listed singly.
+const maxWorkflowsReviewed = 2 * maxOfCode
+
+func (f *Facts) reviewRetries(v *fsm.View) {
+	f.needsReview = map[string]bool{}
+	for i, w := range f.Dead {
+		needs := true
+		if i < maxWorkflowsReviewed && w.OneError && w.Children == 0 {
+			found, err := v.RetryNeedsReview(w.Sample, w.Jobs > uint64(len(w.Sample)))
+			needs = found || err != nil // a damaged job must not hide the other problems
+		}
+		f.needsReview[w.Newest.Workflow] = needs
+	}
 }
 
 func (f *Facts) readAttempts(v *fsm.View) (err error) {

@@ -224,6 +224,9 @@ func TestRetry_TakesItsExpiredKeyAgain(t *testing.T) {
 	d.fail("do1")
 
 	d.do(keyed("b", `2`))
+	if got := fmt.Sprint(d.retryEffects().Warnings); !strings.Contains(got, d.jobOf["do2"].String()) {
+		t.Errorf("the warnings do not name the job that has the key: %s", got)
+	}
 	d.do(fsmtest.Retry(jobA))
 	d.finish("do1")
 	d.Existing(keyed("c", `2`), "b")

@@ -518,6 +518,8 @@ type PreviewBulkResponse struct {
 	LastRejection string                 `protobuf:"bytes,4,opt,name=last_rejection,json=lastRejection,proto3" json:"last_rejection,omitempty"`
 	Cutoff        int64                  `protobuf:"varint,5,opt,name=cutoff,proto3" json:"cutoff,omitempty"` // for BulkOperation.cutoff, in later pages and in StartBulk
 	NextPageToken string                 `protobuf:"bytes,6,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	Warned        uint64                 `protobuf:"varint,7,opt,name=warned,proto3" json:"warned,omitempty"` // RETRY and REWIND: counted jobs whose PreviewRerun has warnings
+	LastWarning   string                 `protobuf:"bytes,8,opt,name=last_warning,json=lastWarning,proto3" json:"last_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -590,6 +592,20 @@ func (x *PreviewBulkResponse) GetCutoff() int64 {
 func (x *PreviewBulkResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *PreviewBulkResponse) GetWarned() uint64 {
+	if x != nil {
+		return x.Warned
+	}
+	return 0
+}
+
+func (x *PreviewBulkResponse) GetLastWarning() string {
+	if x != nil {
+		return x.LastWarning
 	}
 	return ""
 }
@@ -929,14 +945,16 @@ const file_v1_job_list_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x127\n" +
 	"\toperation\x18\x02 \x01(\v2\x19.fanfold.v1.BulkOperationR\toperation\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xe7\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xa2\x02\n" +
 	"\x13PreviewBulkResponse\x123\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x15.fanfold.v1.BulkCountR\tworkflows\x12\x18\n" +
 	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x1a\n" +
 	"\brejected\x18\x03 \x01(\x04R\brejected\x12%\n" +
 	"\x0elast_rejection\x18\x04 \x01(\tR\rlastRejection\x12\x16\n" +
 	"\x06cutoff\x18\x05 \x01(\x03R\x06cutoff\x12&\n" +
-	"\x0fnext_page_token\x18\x06 \x01(\tR\rnextPageToken\"U\n" +
+	"\x0fnext_page_token\x18\x06 \x01(\tR\rnextPageToken\x12\x16\n" +
+	"\x06warned\x18\a \x01(\x04R\x06warned\x12!\n" +
+	"\flast_warning\x18\b \x01(\tR\vlastWarning\"U\n" +
 	"\tBulkCount\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x18\n" +

@@ -834,10 +834,14 @@ func (x *ForkPreview) GetResults() map[string][]byte {
 }
 
 type PreviewRerunResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Steps         []*RerunStep           `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`      // all steps of the job, in the order of its graph
-	Partial       bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // some child jobs are not listed: the limit is 1,000 of their steps
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Steps   []*RerunStep           `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`      // all steps of the job, in the order of its graph
+	Partial bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // some child jobs are not listed: the limit is 1,000 of their steps
+	Index   uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	// The other fields are for a retry. Their texts may change.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
+	Signals       []string `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
+	UnsafeRewind  bool     `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,6 +895,27 @@ func (x *PreviewRerunResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *PreviewRerunResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *PreviewRerunResponse) GetSignals() []string {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *PreviewRerunResponse) GetUnsafeRewind() bool {
+	if x != nil {
+		return x.UnsafeRewind
+	}
+	return false
 }
 
 // RerunStep says what a retry or a fork would do with one step.
@@ -1058,11 +1083,14 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\aresults\x18\x03 \x03(\v2$.fanfold.v1.ForkPreview.ResultsEntryR\aresults\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"s\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xce\x01\n" +
 	"\x14PreviewRerunResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.fanfold.v1.RerunStepR\x05steps\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xce\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x18\n" +
+	"\asignals\x18\x05 \x03(\tR\asignals\x12#\n" +
+	"\runsafe_rewind\x18\x06 \x01(\bR\funsafeRewind\"\xce\x01\n" +
 	"\tRerunStep\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x16\n" +

@@ -180,6 +180,9 @@ func (r *bulkRun) run(ctx context.Context) error {
 	if others.Skipped > 0 {
 		fmt.Fprintf(r.app.Err, "skipping %d matching jobs: %s applies to %s\n", others.Skipped, r.name, r.appliesTo)
 	}
+	if others.Warned > 0 {
+		fmt.Fprintf(r.app.Err, "warning for %d jobs; the last: %s\n", others.Warned, output.Plain(others.LastWarning))
+	}
 	if r.dryRun {
 		if others.Rejected > 0 {
 			fmt.Fprintf(r.app.Err, "%d jobs would be rejected; the last: %s\n",
@@ -217,6 +220,10 @@ func (r *bulkRun) count(ctx context.Context) (preview cli.Preview, others *apiv1
 		if page.GetRejected() > 0 {
 			others.Rejected += page.GetRejected()
 			others.LastRejection = page.GetLastRejection()
+		}
+		if page.GetWarned() > 0 {
+			others.Warned += page.GetWarned()
+			others.LastWarning = page.GetLastWarning()
 		}
 		q.Operation.Cutoff = page.GetCutoff()
 		q.PageToken = page.GetNextPageToken()

@@ -152,6 +152,9 @@ func startRedrive(
 	if f.dryRun {
 		return previewDiscard(cmd.Context(), a, client, f.namespace, q.Filter)
 	}
+	if !q.Discard {
+		warnOfRedrive(cmd.Context(), a, client, q)
+	}
 	jobs := uint64(0)
 	if f.wait {
 		jobs = countDeadJobs(cmd.Context(), client, f.namespace, q.Filter)

@@ -107,6 +107,12 @@ func previewRerun(ctx context.Context, a *cli.App, client *apiclient.Client, q *
 	if err != nil {
 		return err
 	}
+	for _, warning := range plan.GetWarnings() {
+		fmt.Fprintln(a.Err, "warning:", output.Plain(warning))
+	}
+	for _, signal := range plan.GetSignals() {
+		fmt.Fprintln(a.Err, "signal that is received again:", output.Plain(signal))
+	}
 	if plan.GetPartial() {
 		fmt.Fprintln(a.Err, "some child jobs have too many steps to list")
 	}

@@ -1,0 +1,64 @@
+package featuretest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/view"
+)
+
+func (d *driver) retryEffects() view.RetryEffects {
+	d.T.Helper()
+	v := d.M.View()
+	defer v.Close()
+	effects, err := v.RetryEffects(jobA, "")
+	if err != nil {
+		d.T.Fatal(err)
+	}
+	return effects
+}
+
+// The steps after "ship" start clean if it is compensated, and otherwise resume.
+func TestRetry_ReportsTheLoopsThatRestartAndTheSignalsThatReturn(t *testing.T) {
+	loop := fsmtest.Build(t, "loop", func(b *dag.Builder) {
+		b.Output(b.Task("do", dag.Step{Task: "do", Input: dag.Input()}))
+		b.Again(dag.Again{Input: dag.Const([]byte("2"))})
+	})
+	signal := fsmtest.Signal(jobA, "", "", `true`)
+	name := signal.GetSendSignal().Name
+	for _, undo := range []*dag.Undo{nil, {Task: "undo"}} {
+		d := newDriver(t, meta.Version)
+		d.do(fsmtest.Submit("a", fsmtest.Build(t, "top", func(b *dag.Builder) {
+			b.Task("ship", dag.Step{Task: "ship", Input: dag.Input(), Undo: undo})
+			b.Signal("approval", dag.Step{Task: name, Input: dag.Const([]byte("null")), After: []string{"ship"}})
+			middle := parent(t, dag.StepJob, loop, dag.Options{}, false)
+			b.Output(b.Jobs("each", middle, dag.Step{Input: dag.Input(), After: []string{"approval"}}))
+		}), `[1]`), signal)
+		d.finish("ship[1]", "do1")
+		d.do(fsmtest.Cancel(jobA))
+		d.wait(1000)
+		if undo == nil {
+			if e := d.retryEffects(); len(e.Warnings)+len(e.Signals) > 0 {
+				t.Errorf("a retry that resumes has the effects %+v", e)
+			}
+			d.do(fsmtest.Retry(jobA))
+			d.wantRunning("do2")
+			continue
+		}
+		d.finish("undo")
+		e := d.retryEffects()
+		if !strings.Contains(fmt.Sprint(e.Warnings), fmt.Sprintf("loop (job %s, earlier runs: 1)", d.jobOf["do1"])) {
+			t.Errorf("the warnings are %q", e.Warnings)
+		}
+		if fmt.Sprint(e.Signals) != "["+name+" (step approval)]" {
+			t.Errorf("the signals are %q", e.Signals)
+		}
+		d.do(fsmtest.Retry(jobA))
+		d.finish("ship[1]")
+		d.wantRunning("do1")
+	}
+}

@@ -1,0 +1,286 @@
+package view
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
+)
+
+// RetryEffects is what a retry or a rewind does that its list of steps does not show. All warnings
+// and all advice about retries come from here, so that they agree.
+type RetryEffects struct {
+	Warnings []string
+	Signals  []string // those that return to their buffers, and are received again
+	// UnsafeRewind is set for a rewind that may repeat an effect or drop a compensation. Nothing
+	// suggests such a rewind.
+	UnsafeRewind bool
+}
+
+const (
+	// effectsBudget limits the records that a walk reads below the jobs that it starts from. A job
+	// counts as effectsJobCost of them.
+	effectsBudget  = 50_000
+	effectsJobCost = 5
+	// maxEffectsNamed and maxSignalsNamed limit the items of a list. The others are counted.
+	maxEffectsNamed = 5
+	maxSignalsNamed = 100
+)
+
+// RetryEffects examines the retry of an existing job. If from is not "", it names a journal entry.
+func (v View) RetryEffects(id record.JobID, from string) (effects RetryEffects, err error) {
+	defer record.Catch(&err)
+	var cut *fsmpb.JournalCut
+	if from != "" {
+		if cut, err = v.JournalCut(id, from); err != nil {
+			return effects, err
+		}
+	}
+	return v.walkRetry(id, cut).effects(), nil
+}
+
+// RetryNeedsReview reports whether a plain retry of some jobs of one workflow has a warning, or may
+// have one. more says that there are further such jobs.
+func (v View) RetryNeedsReview(ids []record.JobID, more bool) (needs bool, err error) {
+	defer record.Catch(&err)
+	left := effectsBudget
+	for _, id := range ids {
+		w := v.walkRetry(id, nil)
+		left -= effectsBudget - w.left
+		othersMayDiffer := more && w.nested
+		if len(w.effects().Warnings) > 0 || othersMayDiffer || left < 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// namedList is a list that names only its first items.
+type namedList struct {
+	items []string
+	more  int
+}
+
+func (l *namedList) add(limit int, item string) {
+	if len(l.items) < limit {
+		l.items = append(l.items, item)
+	} else {
+		l.more++
+	}
+}
+
+func (l namedList) all() []string {
+	if l.more == 0 {
+		return l.items
+	}
+	return append(slices.Clip(l.items), fmt.Sprintf("and %d more", l.more))
+}
+
+func (l namedList) String() string { return strings.Join(l.all(), ", ") }
+
+// effectsWalk follows a retry through the jobs that it resumes or replaces.
+type effectsWalk struct {
+	v       View
+	family  manage.Ancestry
+	asked   record.JobID
+	cuts    map[record.TaskRef]uint64 // the entries that a rewind keeps, by function
+	visited map[record.JobID]bool
+	left    int  // of effectsBudget
+	partial bool // the budget has not sufficed
+	nested  bool // a step that runs again is a function or has child jobs
+
+	repeats, drops, loops, signals namedList
+	keyWarning                     string
+}
+
+// walkRetry examines a retry, whether or not it would be accepted now. cut may be nil.
+func (v View) walkRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWalk {
+	w := &effectsWalk{
+		v: v, family: v.Ancestry(), asked: id, left: effectsBudget,
+		cuts: map[record.TaskRef]uint64{}, visited: map[record.JobID]bool{},
+	}
+	j := w.family.Job(id)
+	switch {
+	case j == nil:
+	case cut != nil:
+		w.rewind(j, cut)
+	case j.State.Ended():
+		w.retry(j)
+	}
+	return w
+}
+
+func (w *effectsWalk) effects() RetryEffects {
+	e := RetryEffects{Signals: w.signals.all()}
+	switch harm := w.harm(); {
+	case harm == "":
+	case len(w.cuts) > 0:
+		e.UnsafeRewind = true
+		e.Warnings = []string{"this rewind " + harm}
+	default:
+		e.Warnings = []string{"this retry " + harm}
+	}
+	if w.keyWarning != "" {
+		e.Warnings = append(e.Warnings, w.keyWarning)
+	}
+	return e
+}
+
+// harm returns the predicate of a sentence about the effects that are repeated or left, or "".
+func (w *effectsWalk) harm() string {
+	var parts []string
+	if list := w.repeats.String(); list != "" {
+		parts = append(parts, "repeats, under new idempotency keys, "+list)
+	}
+	if list := w.drops.String(); list != "" {
+		parts = append(parts, "drops, without running it, "+list)
+	}
+	if list := w.loops.String(); list != "" {
+		parts = append(parts, "restarts loops whose earlier runs were not compensated, and repeats those: "+list)
+	}
+	if w.partial {
+		parts = append(parts, "reaches too many child jobs to check them all for repeated effects")
+	}
+	return strings.Join(parts, "; it also ")
+}
+
+// of returns the words that place something in a job other than the one that was asked about.
+func (w *effectsWalk) of(j *job.Job) string {
+	if j.ID == w.asked {
+		return ""
+	}
+	return " of job " + j.ID.String()
+}
+
+// retry examines an ended job that runs again under its ID.
+func (w *effectsWalk) retry(j *job.Job) {
+	if w.visited[j.ID] {
+		return
+	}
+	w.visited[j.ID] = true
+	if other, taken := submit.KeyTakenBy(w.v.Disk, j); taken {
+		w.keyWarning = fmt.Sprintf("job %s runs without its idempotency key %q, which job %s has now: "+
+			"check that they do not do the same work", j.ID, j.Key, other)
+	}
+	g := j.Plan.Graph
+	for n, action := range g.Rerun(w.family.History(j)) {
+		i := uint32(n)
+		switch s := &g.Steps[i]; {
+		case !action.Runs():
+		case s.Function():
+			w.nested = true
+			w.function(j, i, action)
+		case s.Child():
+			w.nested = true
+			w.children(j, i, action)
+		case s.Kind == dag.StepSignal && action != dag.RerunResume && signals.Returns(w.v.Disk, j, i):
+			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (step %s%s)", s.Task, s.Name, w.of(j)))
+		}
+	}
+}
+
+// children examines a step of a graph that has child jobs, and runs again.
+func (w *effectsWalk) children(j *job.Job, i uint32, action dag.RerunAction) {
+	if action != dag.RerunResume {
+		w.replaceChildren(j, i)
+		return
+	}
+	w.eachChild(j, i, func(at record.TaskRef, link []byte, c *job.Job) {
+		switch tolerated := len(link) > len(j.ID); {
+		case tolerated:
+		case c != nil:
+			w.resume(c)
+		case w.v.Disk.Get(record.KeyResult(at)) == nil:
+			w.repeats.add(maxEffectsNamed, "the deleted child job "+record.JobID(link).String())
+		}
+	})
+}
+
+// resume examines a child whose outcome its parent needs.
+func (w *effectsWalk) resume(c *job.Job) {
+	if c.State.Ended() && (c.State != record.JobSuccess || w.v.reverted(c.ID)) {
+		w.retry(c)
+	}
+}
+
+// reverted reports whether the steps of a job were compensated.
+func (v View) reverted(id record.JobID) bool {
+	u := job.ReadCompensation(v.Disk, id)
+	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
+}
+
+func (w *effectsWalk) replaceChildren(j *job.Job, i uint32) {
+	w.eachChild(j, i, func(_ record.TaskRef, link []byte, c *job.Job) {
+		if j.Plan.Steps[i].Opts.Detached {
+			w.repeats.add(maxEffectsNamed, "the detached child job "+record.JobID(link).String())
+		} else if c != nil {
+			w.replace(c)
+		}
+	})
+}
+
+// replace examines a child in whose place a new job starts from the beginning.
+func (w *effectsWalk) replace(c *job.Job) {
+	w.restartsLoop(c, job.ReadRunInfo(w.v.Disk, c.ID).Number)
+	for i := range uint32(len(c.Steps)) {
+		s := c.Plan.Steps[i].Step
+		if s.Function() {
+			w.restartsLoop(c, job.ReadJournal(w.v.Disk, c.Ref(i)).Run)
+		}
+		if s.Function() || s.Child() {
+			w.replaceChildren(c, i)
+		}
+	}
+}
+
+func (w *effectsWalk) restartsLoop(j *job.Job, earlierRuns uint64) {
+	if earlierRuns > 0 {
+		w.loops.add(maxEffectsNamed, fmt.Sprintf("%s (job %s, earlier runs: %d)", j.Plan.Graph.Name, j.ID, earlierRuns))
+	}
+}
+
+// eachChild calls f for the links of a step to its children. c is nil if the child was deleted.
+func (w *effectsWalk) eachChild(j *job.Job, i uint32, f func(at record.TaskRef, link []byte, c *job.Job)) {
+	sp := &j.Plan.Steps[i]
+	prefix := record.KeyChild(j.Ref(i))
+	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, link []byte) bool {
+		at := record.ParseChild(k)
+		c := w.child(at, record.JobID(link))
+		if w.partial {
+			return false
+		}
+		f(at, link, c)
+		// The children of a list share their graph, so one with nothing to report stands for all.
+		alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached
+		return !alike || c == nil || !onlyTasks(c.Plan.Graph)
+	})
+}
+
+func onlyTasks(g *dag.Graph) bool {
+	return g.Again == nil && !g.Parental() && !g.Listens() && len(g.FunctionSteps()) == 0
+}
+
+// child loads the child of a step, item or call. It returns nil if that is gone or over budget.
+func (w *effectsWalk) child(at record.TaskRef, id record.JobID) *job.Job {
+	w.left -= effectsJobCost
+	if w.left < 0 {
+		w.partial = true
+		return nil
+	}
+	c := w.family.Job(id)
+	if c == nil {
+		return nil
+	}
+	w.left -= len(c.Steps)
+	if place, _ := c.PlaceInParent(); place != at { // the ID was reused, or a fork has copied the call
+		return nil
+	}
+	return c
+}

@@ -1,0 +1,151 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// rewind examines the retry of j from an entry.
+func (w *effectsWalk) rewind(j *job.Job, from *fsmpb.JournalCut) {
+	plan, _ := manage.PlanRewind(w.family, j, from)
+	if plan == nil { // it may be accepted later
+		step, _ := j.Plan.Graph.Lookup(from.Step)
+		plan = &manage.Rewind{Cuts: []manage.Cut{{Job: j, Step: uint32(step), Keep: from.Entry - 1}}, Root: j}
+	}
+	for _, cut := range plan.Cuts {
+		w.cuts[cut.Job.Ref(cut.Step)] = cut.Keep
+	}
+	if !j.State.Ended() {
+		w.function(j, plan.Cuts[0].Step, dag.RerunResume)
+		return
+	}
+	for _, cut := range plan.Cuts { // first, so that the budget cannot leave them out
+		w.retry(cut.Job)
+	}
+	w.retry(plan.Root)
+}
+
+// journalEntries is a function's journal without its values. The index is the entry's number.
+type journalEntries []*job.Entry
+
+func (v View) journalEntries(ref record.TaskRef, h *job.Journal) journalEntries {
+	all := make(journalEntries, h.Count+1)
+	for n := uint64(1); n <= h.Count; n++ {
+		all[n] = job.ReadEntry(v.Disk, ref, n)
+		all[n].Value = job.Value{}
+	}
+	return all
+}
+
+// covered returns the entries for which the function has registered a compensation. One that names
+// no entry was registered ahead of the next.
+func (all journalEntries) covered() map[uint64]bool {
+	covered := map[uint64]bool{}
+	for n := uint64(1); n < uint64(len(all)); n++ {
+		if e := all[n]; e.Kind == job.EntryCompensation && !e.Copied {
+			covered[cmp.Or(e.Undoes, n+1)] = true
+		}
+	}
+	return covered
+}
+
+func succeeded(e *job.Entry) bool { return e.Finished() && e.Err == nil }
+
+// nameEntry names entry n. more follows its number.
+func nameEntry(e *job.Entry, n uint64, more string) string {
+	return fmt.Sprintf("%s %s (entry %d%s)", e.Kind, entryLabel(e.Name, e.Occurrence), n, more)
+}
+
+// keptByRetry returns how many entries a plain retry of an ended job keeps, as journal.Rerun does.
+func (w *effectsWalk) keptByRetry(h *job.Journal, all journalEntries, action dag.RerunAction) uint64 {
+	keep := h.Count
+	switch action {
+	case dag.RerunReset:
+		return 0
+	case dag.RerunRepeat:
+		keep = h.Uncompensated(
+			func(n uint64) *job.Entry { return all[n] },
+			func(n uint64) bool {
+				return w.v.reverted(all[n].Child) || w.v.Disk.Get(record.KeyJob(all[n].Child)) == nil
+			},
+		)
+	}
+	if keep > 0 && all[keep].RetriedIfLast() {
+		keep--
+	}
+	return keep
+}
+
+// function examines the entries that a function loses, and the failed calls that it resumes.
+func (w *effectsWalk) function(j *job.Job, i uint32, action dag.RerunAction) {
+	ref := j.Ref(i)
+	h := job.ReadJournal(w.v.Disk, ref)
+	all := w.v.journalEntries(ref, h)
+	w.left -= len(all)
+	if action == dag.RerunReset {
+		w.restartsLoop(j, h.Run)
+	}
+	retryKeeps := h.Count
+	var compensated map[uint64]bool
+	if j.State.Ended() { // it cannot run again before its compensations have succeeded
+		retryKeeps = w.keptByRetry(h, all, action)
+		compensated = all.covered()
+	}
+	keep := retryKeeps
+	if cut, ok := w.cuts[ref]; ok {
+		keep = min(keep, cut)
+	} else if h.RewindTo != 0 {
+		keep = min(keep, h.RewindTo-1)
+	}
+	for n := uint64(1); n <= h.Count; n++ {
+		e := all[n]
+		at := record.TaskRef{Job: j.ID, Step: i, Shard: n}
+		byRewindAlone := n <= retryKeeps
+		switch {
+		case n <= keep:
+			w.keptEntry(at, e, keep)
+		case e.Signal() != "":
+			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (entry %d%s)", e.Signal(), n, w.of(j)))
+		case e.Kind == job.EntryCompensation && !e.Copied && !j.State.Ended():
+			w.drops.add(maxEffectsNamed, nameEntry(e, n, w.of(j)))
+		case e.Kind == job.EntryStep && action == dag.RerunRepeat && byRewindAlone && succeeded(e):
+			// Other steps keep their keys, but all of a compensated job get new ones.
+			w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
+		case e.Kind == job.EntryCall && !e.Child.IsZero():
+			if !compensated[n] && !w.v.reverted(e.Child) {
+				w.repeatsCall(j, n, e, byRewindAlone)
+			}
+			if c := w.child(at, e.Child); c != nil {
+				w.replace(c)
+			}
+		}
+	}
+}
+
+// keptEntry follows a call whose failure no remaining entry depends on. Its job is resumed.
+func (w *effectsWalk) keptEntry(at record.TaskRef, e *job.Entry, keep uint64) {
+	unhandled := e.HandledBy == 0 || e.HandledBy > keep
+	if e.Kind != job.EntryCall || succeeded(e) || !unhandled {
+		return
+	}
+	if c := w.child(at, e.Child); c != nil {
+		w.resume(c)
+	}
+}
+
+// repeatsCall notes a removed call that nothing has compensated. One that has not succeeded counts
+// only against a rewind: to try it again is the purpose of a retry.
+func (w *effectsWalk) repeatsCall(j *job.Job, n uint64, e *job.Entry, byRewindAlone bool) {
+	switch {
+	case succeeded(e):
+		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
+	case byRewindAlone:
+		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", may have had an effect"))
+	}
+}

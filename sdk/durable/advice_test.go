@@ -1,0 +1,181 @@
+package durable_test
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/durable"
+)
+
+var offeredRewind = regexp.MustCompile("`fanfold job retry \\w{26} --from ")
+
+func (w *world) wantMention(what string, text any, parts ...string) {
+	w.Helper()
+	for _, part := range parts {
+		if !strings.Contains(fmt.Sprint(text), part) {
+			w.Errorf("%s lacks %q: %v", what, part, text)
+		}
+	}
+}
+
+// wantAdvice checks that a rewind is offered exactly if it does no harm, and that the explanation,
+// both dry runs and the rewind itself name the harm.
+func (w *world) wantAdvice(id, from string, harm ...string) {
+	w.Helper()
+	e, err := w.Client().Explain(w.ctx, id)
+	w.must(err)
+	plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id, RetryFrom: from})
+	bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
+		Operation: &apiv1.BulkOperation{Action: "REWIND", From: from, All: true},
+	})
+	safe := len(harm) == 0
+	if offeredRewind.MatchString(e.String()) != safe || plan.UnsafeRewind == safe || (bulk.Warned == 0) != safe {
+		w.Errorf("safe is %t, but the explanation is %v\nand the dry runs are %v\nand %v", safe, e, plan, bulk)
+	}
+	w.wantMention("the explanation", e, harm...)
+	w.wantMention("the dry run", plan.Warnings, harm...)
+	w.wantMention("the bulk dry run", bulk.LastWarning, harm...)
+	done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: id, From: from})
+	w.wantMention("the rewind's note", done.Note, harm...)
+}
+
+func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
+	for name, c := range map[string]struct {
+		removed func(context.Context)
+		harm    []string
+	}{
+		"only a step": {removed: func(context.Context) {}},
+		"successful call": {
+			removed: func(ctx context.Context) { _, _ = durable.Call(ctx, double, 1) },
+			harm:    []string{"call double#2 (entry 3, succeeded)"},
+		},
+		"running call": {
+			removed: func(ctx context.Context) { durable.Start(ctx, nap, 60) },
+			harm:    []string{"call nap (entry 3, may have had an effect)"},
+		},
+		"compensation": {
+			removed: func(ctx context.Context) {
+				durable.Compensate(ctx, "charge", nap, 1)
+				_, _ = durable.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil })
+			},
+			harm: []string{"drops", "compensation nap (entry 3)"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				version := func(first bool) *sdk.Task[int, int] {
+					return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+						_, _ = durable.Call(ctx, double, 0)
+						if first {
+							w.step(ctx, "quote")
+							c.removed(ctx)
+						}
+						return durable.Receive(ctx, proceed, 0)
+					})
+				}
+				worker := w.serve(version(true))
+				job := submit(w, version(true), 0)
+				time.Sleep(time.Second)
+				w.must(worker.Stop())
+				w.serve(version(false))
+				w.send(job.ID(), 7)
+				time.Sleep(time.Second)
+				if e, _ := w.Client().Explain(w.ctx, job.ID()); c.harm != nil {
+					w.wantMention("the advice", e, "Deploy compatible code", "cancel the job", "none for call double (entry 1)")
+				}
+				plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID(), RetryFrom: "2"})
+				w.wantMention("the list of signals", plan.Signals, "proceed")
+				w.wantAdvice(job.ID(), "2", c.harm...)
+				wantResult(w, job, 7)
+			})
+		})
+	}
+}
+
+func TestAdvice_CountsTheCallsOfACallerThatIsRewoundToo(t *testing.T) {
+	inWorld(t, func(w *world) {
+		child := durable.Define("child", func(ctx context.Context, _ int) (int, error) {
+			_, err := durable.Step(ctx, "ship", func(context.Context) (int, error) { return 0, sdk.Permanent(errDeclined) })
+			w.step(ctx, "alert")
+			return 0, err
+		})
+		top := durable.Define("top", func(ctx context.Context, _ int) (int, error) {
+			_, err := durable.Call(ctx, child, 0)
+			_, _ = durable.Call(ctx, double, 1)
+			return 0, err
+		})
+		w.serve(top, child)
+		job := submit(w, top, 0)
+		wantFailure(w, job)
+		w.wantAdvice(w.journal(job.ID()).Entries[0].Job, "ship", "call double (entry 2 of job "+job.ID())
+	})
+}
+
+func TestAdvice_WithholdsAResendThatDropsACompensation(t *testing.T) {
+	inWorld(t, func(w *world) {
+		receiver := durable.Define("receiver", func(ctx context.Context, _ int) (int, error) {
+			durable.Sleep(ctx, time.Hour)
+			return 0, nil
+		})
+		to := sdk.ToJob(submit(w, receiver, 0).ID())
+		sender := func(n int) *sdk.Task[int, int] {
+			return durable.Define("sender", func(ctx context.Context, _ int) (int, error) {
+				durable.Compensate(ctx, "send proceed", double, 0)
+				_ = durable.Send(ctx, proceed, to, n)
+				return durable.Step(ctx, "ship", func(context.Context) (int, error) {
+					return 0, sdk.RetryAfter(errDeclined, time.Hour)
+				})
+			})
+		}
+		worker := w.serve(receiver, sender(1))
+		job := submit(w, sender(1), 0)
+		time.Sleep(time.Second)
+		w.must(worker.Stop())
+		w.must(w.Client().RetryFrom(w.ctx, job.ID(), "1"))
+		w.serve(sender(2))
+		time.Sleep(time.Second)
+		w.wantHeld(job.ID(), "stays in effect")
+		w.wantAdvice(job.ID(), "2", "compensation double (entry 1)")
+	})
+}
+
+func TestAdvice_APlainRetryNamesWhatWasNotCompensated(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.task("charge")
+		loop := durable.Define("loop", func(ctx context.Context, n int) (int, error) {
+			if n < 2 {
+				return 0, durable.Continue(ctx, n+1)
+			}
+			return n, nil
+		})
+		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+			_, _ = durable.Receive(ctx, proceed, 0)
+			durable.Compensate(ctx, "charge", double, 0)
+			_, _ = durable.Call(ctx, charge, "")
+			_, _ = durable.Receive(ctx, proceed, 0)
+			_, _ = durable.Call(ctx, loop, 0)
+			return 0, errDeclined
+		})
+		w.serve(f, loop, charge)
+		job := submit(w, f, 0)
+		w.send(job.ID(), 1)
+		w.send(job.ID(), 2)
+		wantFailure(w, job)
+		plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
+		if fmt.Sprint(plan.Signals) != "[proceed (entry 4)]" || strings.Contains(fmt.Sprint(plan.Warnings), "charge") {
+			w.Errorf("the dry run is %v", plan)
+		}
+		w.wantMention("the list of problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow f --dry-run")
+		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
+		for _, text := range []any{plan.Warnings, done.Note} {
+			w.wantMention("the warning", text, "call loop (entry 5, succeeded)", "earlier runs: 2")
+		}
+	})
+}
