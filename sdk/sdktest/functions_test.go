@@ -16,12 +16,13 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/durable"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // largeCluster is NewCluster without the check of the whole state after each log entry.
 func largeCluster(t *testing.T, nodes int) *Cluster {
-	checkInvariants = false
-	t.Cleanup(func() { checkInvariants = true })
+	linked.SkipInvariantChecks = true
+	t.Cleanup(func() { linked.SkipInvariantChecks = false })
 	return NewCluster(t, nodes)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
@@ -67,7 +68,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
 		},
-		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && checkInvariants,
+		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && !linked.SkipInvariantChecks,
 		Exit: func(int) {}, // Run returns the reason
 		// Allow webhooks to the test's own servers.
 		WebhookAllow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
@@ -129,6 +130,3 @@ func (n *node) kill() {
 	n.cluster.unplug(n.peer)
 	n.stop()
 }
-
-// checkInvariants is turned off by this package's tests of very large states.
-var checkInvariants = true

@@ -22,3 +22,7 @@ var (
 
 // SetData makes package sdk call d. It must be called during initialization.
 func SetData(d link.Data[*sdk.Client]) { all.SetData(d) }
+
+// SkipInvariantChecks makes package sdktest start nodes that do not check their whole state after
+// each log entry. Our own tests of large states set it.
+var SkipInvariantChecks bool
