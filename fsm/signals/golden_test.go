@@ -41,7 +41,10 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "request", Encode: q.encode, Decode: func(b []byte) any { return decodeRequest(b) }, Want: q},
 		{Name: "unanswered requests", Encode: func() []byte { return encodeUnanswered(open) }, Decode: func(b []byte) any { return decodeUnanswered(b) }, Want: open},
 		{Name: "inbox with plain signals", Encode: late.encode, Decode: func(b []byte) any { return decodeInbox(b) }, Want: late},
-		{Name: "link to a question", Encode: tied.encode, Want: tied, Decode: func(b []byte) any { return decodeLink(b) }},
+		{
+			Name: "link to a question", Encode: tied.encode, Want: tied,
+			Decode: func(b []byte) any { return decodeLink(b) },
+		},
 		{
 			Name: "inbox with a link history", Encode: linked.encode, Want: string(linked.encode()),
 			Decode: func(b []byte) any { return string(decodeInbox(b).encode()) },

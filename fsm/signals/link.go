@@ -166,7 +166,8 @@ func (t Tx) makeRoomForLink(j *job.Job) *refusal.Refusal {
 	}
 	if deleted == 0 {
 		return refusal.New(refusal.CodeTooLarge,
-			"job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner",
+			"job %s has %d open approval links, and the limit is reached: "+
+				"create fewer at a time, or let them expire sooner",
 			j.ID, len(links))
 	}
 	t.Spend(txn.KeyCost * deleted)

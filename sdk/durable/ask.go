@@ -92,7 +92,9 @@ func (q *Question[T]) Get(ctx context.Context) (sdk.Received[T], error) {
 // Send sends another link for the same question: a reminder, or to a second person of whom either may
 // answer. It is a step like that of [Ask]. If the question has closed, send is not called. After an
 // error, the question stays open.
-func (q *Question[T]) Send(ctx context.Context, person string, send func(ctx context.Context, url string) error) error {
+func (q *Question[T]) Send(
+	ctx context.Context, person string, send func(ctx context.Context, url string) error,
+) error {
 	if q.done { // an entry after a wait that has timed out would keep a retry from asking again
 		return nil
 	}

@@ -169,7 +169,9 @@ func TestAsk_ARetryAsksEverybodyAgainAndRepeatsNothingElse(t *testing.T) {
 			_ = q.Send(ctx, "eve", o.mail("too late"))
 			return verdict(q.Get(ctx))
 		})
-		parent := durable.Define("parent", func(ctx context.Context, n int) (string, error) { return durable.Call(ctx, f, n) })
+		parent := durable.Define("parent", func(ctx context.Context, n int) (string, error) {
+			return durable.Call(ctx, f, n)
+		})
 		o.serve(parent, f, reserve)
 		job := submit(o.world, parent, 0)
 		old := o.read("pay")
@@ -200,7 +202,9 @@ func TestAsk_ARewindOrForkThatRepeatsTheWaitAsksAgain(t *testing.T) {
 		f := durable.Define("f", func(ctx context.Context, _ int) (int, error) {
 			o.step(ctx, "think")
 			text, _ := verdict(o.ask(ctx, "pay").Get(ctx))
-			return durable.Step(ctx, "pay", func(context.Context) (int, error) { return 0, sdk.Permanent(errors.New(text)) })
+			return durable.Step(ctx, "pay", func(context.Context) (int, error) {
+				return 0, sdk.Permanent(errors.New(text))
+			})
 		})
 		o.serve(f)
 		for _, from := range []string{"think", "allow", "ask allow", "answer to allow"} {
@@ -224,7 +228,9 @@ func TestAsk_ARewindOrForkThatRepeatsTheWaitAsksAgain(t *testing.T) {
 
 func TestAsk_AForkOfAWaitingJobHasItsOwnQuestion(t *testing.T) {
 	inOffice(t, func(o *office) {
-		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) { return verdict(o.ask(ctx, "pay").Get(ctx)) })
+		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) {
+			return verdict(o.ask(ctx, "pay").Get(ctx))
+		})
 		o.serve(f)
 		job := submit(o.world, f, 0)
 		original := o.read("pay")
@@ -234,6 +240,8 @@ func TestAsk_AForkOfAWaitingJobHasItsOwnQuestion(t *testing.T) {
 		o.answer(o.read("pay"), "No")
 		wantResult(o.world, job, "ann:true")
 		wantResult(o.world, f.Attach(o.Client(), fork), "ann:false")
+		o.wantJournal(fork, "question:allow:FAILURE step:ask allow:SUCCESS first:answer to allow:FAILURE "+
+			"question:allow:SUCCESS step:ask allow:SUCCESS first:answer to allow:SUCCESS")
 	})
 }
 
@@ -332,7 +340,8 @@ func TestAsk_ATextThatCannotBeShownIsAnError(t *testing.T) {
 			return verdict(o.ask(ctx, text).Get(ctx))
 		})
 		o.serve(f)
-		for text, want := range map[string]string{"": "needs a text", "\a": "control", strings.Repeat("x", 4001): "4000"} {
+		long := strings.Repeat("x", 4001)
+		for text, want := range map[string]string{"": "needs a text", "\a": "control", long: "4000"} {
 			wantFailure(o.world, submit(o.world, f, text), "step ask allow", want)
 		}
 	})
@@ -340,27 +349,52 @@ func TestAsk_ATextThatCannotBeShownIsAnError(t *testing.T) {
 
 func TestAsk_InAGraphAsksAgainWhenAnEarlierStepRunsAgain(t *testing.T) {
 	inOffice(t, func(o *office) {
-		var amount atomic.Int64
-		think := durable.Define("think", func(ctx context.Context, _ int) (int64, error) {
-			durable.Compensate(ctx, "quote", double, 0)
-			return durable.Step(ctx, "quote", func(context.Context) (int64, error) { return amount.Add(20), nil })
+		approve := durable.Define("approve", func(ctx context.Context, n int64) (sdk.Received[bool], error) {
+			return o.ask(ctx, fmt.Sprint("pay ", n)).Get(ctx)
 		})
-		approve := durable.Define("approve", func(ctx context.Context, n int64) (string, error) {
-			return verdict(o.ask(ctx, fmt.Sprint("pay ", n)).Get(ctx))
-		})
-		pay := sdk.NewTask("pay", func(_ context.Context, text string) (int, error) { return 0, sdk.Permanent(errors.New(text)) })
-		graph := sdk.NewWorkflow("order", func(in sdk.Ref[int]) sdk.Ref[int] {
-			return sdk.Then(sdk.Then(sdk.Then(in, think), approve), pay)
-		})
-		o.serve(graph)
-		job := submit(o.world, graph, 0)
-		o.answer(o.read("pay 20"), "Yes")
-		wantFailure(o.world, job, "ann:true")
-		time.Sleep(time.Second)
-		o.must(job.Retry(o.ctx))
-		o.answer(o.read("pay 40"), "No")
-		wantFailure(o.world, job, "ann:false")
+		o.retryOrder(func(n sdk.Ref[int64]) sdk.Ref[sdk.Received[bool]] { return sdk.Then(n, approve) })
 	})
+}
+
+func TestLink_InAChildJobAsksAgainWhenAnEarlierStepRunsAgain(t *testing.T) {
+	allow := sdk.NewSignal[bool]("allow")
+	inOffice(t, func(o *office) {
+		send := sdk.NewTask("send", func(ctx context.Context, n int64) (int64, error) {
+			text := fmt.Sprint("pay ", n)
+			url, err := allow.Link(ctx, sdk.ClientOf(ctx), sdk.Info(ctx).Job, yesOrNo(text))
+			if err != nil {
+				return 0, err
+			}
+			return n, o.mail(text)(ctx, url)
+		})
+		approve := sdk.NewWorkflow("approve", func(n sdk.Ref[int64]) sdk.Ref[sdk.Received[bool]] {
+			return sdk.AwaitSignal(sdk.Then(n, send), allow)
+		})
+		o.retryOrder(func(n sdk.Ref[int64]) sdk.Ref[sdk.Received[bool]] { return sdk.ThenJob(n, approve) })
+	})
+}
+
+// retryOrder runs a graph whose retry needs the approval of another amount.
+func (o *office) retryOrder(approve func(amount sdk.Ref[int64]) sdk.Ref[sdk.Received[bool]]) {
+	var amount atomic.Int64
+	think := durable.Define("think", func(ctx context.Context, _ int) (int64, error) {
+		durable.Compensate(ctx, "quote", double, 0)
+		return durable.Step(ctx, "quote", func(context.Context) (int64, error) { return amount.Add(20), nil })
+	})
+	pay := sdk.NewTask("pay", func(_ context.Context, answer sdk.Received[bool]) (int, error) {
+		return 0, sdk.Permanent(fmt.Errorf("approved: %v", answer.Value))
+	})
+	graph := sdk.NewWorkflow("order", func(in sdk.Ref[int]) sdk.Ref[int] {
+		return sdk.Then(approve(sdk.Then(in, think)), pay)
+	})
+	o.serve(graph)
+	job := submit(o.world, graph, 0)
+	o.answer(o.read("pay 20"), "Yes")
+	wantFailure(o.world, job, "approved: true")
+	time.Sleep(time.Second)
+	o.must(job.Retry(o.ctx))
+	o.answer(o.read("pay 40"), "No")
+	wantFailure(o.world, job, "approved: false")
 }
 
 // wrapping is a codec that only wraps its values.
@@ -375,7 +409,9 @@ func (wrapping) Decode(e sdk.Encoded) ([]byte, error) { return e.Data, nil }
 func TestAsk_EncodesTheAnswer(t *testing.T) {
 	inOffice(t, func(o *office) {
 		o.ConfigureClients(func(c *sdk.ClientConfig) { c.Codec = wrapping{} })
-		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) { return verdict(o.ask(ctx, "pay").Get(ctx)) })
+		f := durable.Define("f", func(ctx context.Context, _ int) (string, error) {
+			return verdict(o.ask(ctx, "pay").Get(ctx))
+		})
 		o.serve(f)
 		job, err := f.Submit(o.ctx, o.NewClient("app"), 0)
 		o.must(err)

@@ -16,8 +16,6 @@ import (
 // that, but would also repeat the calls in between. So the entry stays, and its outcome becomes
 // "withdrawn", which no remaining entry can contradict. The worker then appends a new question.
 
-const errorWithdrawn = "fanfold.QuestionWithdrawn"
-
 // withdrawnSeq makes a withdrawn question win its wait, also against a timer that has long expired.
 const withdrawnSeq = 1
 
@@ -30,8 +28,8 @@ func (f function) expireQuestion(h *job.Journal, n uint64, e *job.Entry) {
 	})
 }
 
-// takeOutcome notes that question n has won a wait, and returns the error of that wait. A timeout
-// fails it, so that a plain retry repeats it. The caller saves the header.
+// takeOutcome notes that question n has won a wait, and returns its error. The wait fails with
+// that, so that a plain retry repeats it. The caller saves the header.
 func (f function) takeOutcome(h *job.Journal, n, wait uint64) *fsmpb.Error {
 	e := f.entry(n)
 	if !e.Finished() {
@@ -41,17 +39,14 @@ func (f function) takeOutcome(h *job.Journal, n, wait uint64) *fsmpb.Error {
 		e.TakenBy = wait
 		f.put(n, e)
 	}
-	if e.Err.GetType() == job.ErrorWaitTimeout {
-		return e.Err
-	}
-	return nil
+	return e.Err
 }
 
 // cancelQuestion closes question n, which has not finished, at the function's request.
 func (f function) cancelQuestion(n uint64, e *job.Entry) {
 	h := f.header()
 	e.Seq = withdrawnSeq
-	f.finish(h, n, e, job.Value{}, &fsmpb.Error{Type: errorWithdrawn, Message: "withdrawn by the function"})
+	f.finish(h, n, e, job.Value{}, &fsmpb.Error{Type: job.ErrorWithdrawn, Message: "withdrawn by the function"})
 	f.save(h)
 }
 
@@ -63,9 +58,9 @@ func (f function) withdraw(e *job.Entry, keep uint64) bool {
 		return false
 	}
 	e.TakenBy = 0
-	if e.Err.GetType() != errorWithdrawn {
+	if e.Err.GetType() != job.ErrorWithdrawn {
 		e.Value = job.Value{} // never a blob
-		e.Err = &fsmpb.Error{Type: errorWithdrawn, Message: "withdrawn by a retry or fork: a wait for it asks again"}
+		e.Err = &fsmpb.Error{Type: job.ErrorWithdrawn, Message: "withdrawn by a retry or fork, to be asked again"}
 		e.FinishedMS = f.t.Now
 		e.Seq = withdrawnSeq
 	}

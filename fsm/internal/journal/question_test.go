@@ -72,8 +72,8 @@ func TestQuestion_RejectsWhatNamesNoOpenQuestion(t *testing.T) {
 	b.do(f.write(records(questionRecord(), recordOf(job.EntryStep, nil))))
 	zero := make([]byte, len(questionID))
 	for _, q := range []*fsmpb.QuestionRef{
-		{Entry: 0, Id: questionID[:]}, {Entry: 1, Id: zero}, {Entry: 2, Id: zero}, {Entry: 1<<32 + 1, Id: questionID[:]},
-		{Step: 1, Entry: 1, Id: questionID[:]},
+		{Entry: 0, Id: questionID[:]}, {Entry: 1, Id: zero}, {Entry: 2, Id: zero},
+		{Entry: 1<<32 + 1, Id: questionID[:]}, {Step: 1, Entry: 1, Id: questionID[:]},
 	} {
 		c := linkTo(f.Task, 1, "s")
 		c.GetCreateLink().Question = q

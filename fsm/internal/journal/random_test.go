@@ -106,7 +106,8 @@ func (h *history) value() *fsmpb.Value {
 }
 
 func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
-	rec := &fsmpb.JournalRecord{Kind: []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9, 10}[h.r.IntN(10)], TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
+	kind := []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9, 10}[h.r.IntN(10)]
+	rec := &fsmpb.JournalRecord{Kind: kind, TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
 	if number > 1 && h.r.IntN(2) == 0 {
 		rec.Handles = []uint64{1 + h.r.Uint64N(number-1)}
 	}
