@@ -2,6 +2,8 @@ package flows
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -29,6 +31,9 @@ var Model = func(_ context.Context, q Question) (Thought, error) {
 	return Thought{Answer: q.Notes[0]}, nil
 }
 
+// SendMail stands for a mail service that takes an idempotency key. Tests replace it.
+var SendMail = func(_ context.Context, key, to, text string) error { return nil }
+
 // Think asks the model for the next move.
 func (q Question) Think(ctx context.Context) (Thought, error) { return Model(ctx, q) }
 
@@ -37,8 +42,6 @@ var (
 	LookUp = sdk.NewTask("agent.look-up", func(_ context.Context, query string) (string, error) { return "about " + query, nil })
 	// Search runs all queries in parallel.
 	Search = sdk.NewWorkflow("agent.search", func(queries sdk.Ref[[]string]) sdk.Ref[[]string] { return sdk.Each(queries, LookUp) })
-	// Allowed says whether the agent may run costly queries.
-	Allowed = sdk.NewSignal[bool]("allowed")
 )
 
 // Agent thinks and searches until it has an answer.
@@ -49,8 +52,8 @@ var Agent = durable.Define("agent", func(ctx context.Context, q Question) (strin
 			return thought.Answer, err
 		}
 		if thought.Costly {
-			if ok, _ := durable.Receive(ctx, Allowed, 24*time.Hour); !ok {
-				return "declined", nil
+			if ok, err := allowed(ctx, thought.Queries); !ok {
+				return "declined", err
 			}
 		}
 		found, err := durable.Call(ctx, Search, thought.Queries) // a graph, on any workers
@@ -60,3 +63,20 @@ var Agent = durable.Define("agent", func(ctx context.Context, q Question) (strin
 		q.Notes = append(q.Notes, found...)
 	}
 })
+
+// allowed asks whether the agent may run these queries. No answer within a day means no.
+func allowed(ctx context.Context, queries []string) (bool, error) {
+	answer, err := durable.Ask(ctx, "allow", sdk.Link[bool]{
+		At:      "https://jobs.example.org",
+		For:     "ann",
+		Asks:    fmt.Sprintf("May I look up %q?", queries),
+		Answers: []sdk.Answer[bool]{{Label: "Yes", Value: true}, {Label: "No"}},
+		Within:  24 * time.Hour,
+	}, func(ctx context.Context, url string) error {
+		return SendMail(ctx, sdk.Key(ctx), "ann", url)
+	}).Get(ctx)
+	if errors.Is(err, durable.ErrTimeout) {
+		return false, nil
+	}
+	return answer.Value, err
+}

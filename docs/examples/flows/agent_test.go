@@ -19,10 +19,14 @@ func TestAgent(t *testing.T) {
 		return thought, err
 	}
 	q := Question{Text: "owls"}
-	if got := sdktest.Run(t, Agent, q, sdktest.Register(Search), sdktest.SubmitWith(sdk.WithSignal(Allowed, true))); got != "about owls" {
-		t.Errorf("with permission: %q", got)
-	}
 	if got := sdktest.Run(t, Agent, q, sdktest.Register(Search)); got != "declined" {
 		t.Errorf("after a day without an answer: %q", got)
+	}
+	defer func(send func(context.Context, string, string, string) error) { SendMail = send }(SendMail)
+	SendMail = func(ctx context.Context, _, _, url string) error {
+		return sdktest.Answer(ctx, sdk.ClientOf(ctx), url, "Yes")
+	}
+	if got := sdktest.Run(t, Agent, q, sdktest.Register(Search)); got != "about owls" {
+		t.Errorf("with permission: %q", got)
 	}
 }

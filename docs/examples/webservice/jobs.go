@@ -24,7 +24,6 @@ const (
 
 var (
 	Review   = durable.Declare[Article, string]("review")
-	Approved = sdk.NewSignal[bool]("approved")
 	Progress = sdk.NewView[Status]("progress")
 	Digest   = sdk.Declare[struct{}, string]("digest")
 )
@@ -34,19 +33,16 @@ func (s *service) review(ctx context.Context, a Article) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, err = durable.Step(ctx, "ask", func(ctx context.Context) (string, error) { return s.ask(ctx, a, words) })
-	if err != nil {
-		return "", err
-	}
+	question := s.ask(ctx, a, words)
 	a.show(ctx, "Waiting for the editor")
 
 	outcome := "Rejected"
-	switch yes, err := durable.Receive(ctx, Approved, week); {
+	switch answer, err := question.Get(ctx); {
 	case errors.Is(err, durable.ErrTimeout):
 		outcome = "Expired"
 	case err != nil:
 		return "", err
-	case yes:
+	case answer.Value:
 		outcome = "Accepted"
 	}
 	return durable.Step(ctx, "notify", func(ctx context.Context) (string, error) {
@@ -76,18 +72,17 @@ func (a Article) show(ctx context.Context, text string) {
 	_ = Progress.Publish(ctx, Status{Author: a.Author, Text: text}) // not worth failing the job for
 }
 
-func (s *service) ask(ctx context.Context, a Article, words int) (mailID string, err error) {
-	link, err := Approved.Link(ctx, sdk.ClientOf(ctx), sdk.Info(ctx).Job, sdk.Link[bool]{
+func (s *service) ask(ctx context.Context, a Article, words int) *durable.Question[bool] {
+	return durable.Ask(ctx, "accept", sdk.Link[bool]{
 		At:      s.url + "/fanfold",
 		For:     editor,
 		Asks:    fmt.Sprintf("Accept %s by %s (%d words)?", a.Title, a.Author, words),
 		Answers: []sdk.Answer[bool]{{Label: "Accept", Value: true}, {Label: "Reject"}},
 		Within:  week,
+	}, func(ctx context.Context, link string) error {
+		_, err := s.mail.send(sdk.Key(ctx), editor, "Review: "+a.Title, link+"\n\n"+a.Text)
+		return err
 	})
-	if err != nil {
-		return "", err
-	}
-	return s.mail.send(sdk.Key(ctx), editor, "Review: "+a.Title, link+"\n\n"+a.Text)
 }
 
 func schedule(ctx context.Context, client *sdk.Client) error {

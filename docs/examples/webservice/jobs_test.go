@@ -51,10 +51,16 @@ func TestReview_ExpiresAfterAWeek(t *testing.T) {
 }
 
 func TestReview_TellsTheAuthorTheAnswer(t *testing.T) {
-	for answer, subject := range map[bool]string{true: "Accepted: Tides", false: "Rejected: Tides"} {
+	for answer, subject := range map[string]string{"Accept": "Accepted: Tides", "Reject": "Rejected: Tides"} {
 		s := newService(t)
-		sdktest.Run(t, Review, article, sdktest.Register(Review.Bind(s.review)),
-			sdktest.SubmitWith(sdk.WithSignal(Approved, answer)))
+		synctest.Test(t, func(t *testing.T) {
+			cluster := sdktest.NewCluster(t, 1)
+			cluster.StartWorker(sdk.WorkerConfig{}, Review.Bind(s.review))
+			job := must(Review.Submit(t.Context(), cluster.Client(), article))
+			time.Sleep(time.Minute)
+			must(0, sdktest.Answer(t.Context(), cluster.Client(), s.mail.find("Review: Tides")[0], answer))
+			must(job.Await(t.Context()))
+		})
 		if got := s.mail.find(subject); len(got) != 1 {
 			t.Errorf("%s: %q", subject, got)
 		}
