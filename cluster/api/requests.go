@@ -24,14 +24,17 @@ func (s *server) proposeSignal(ctx context.Context, eng *engine.Engine, c *fsmpb
 		a.Job, a.Existing, index, err = eng.Signal(ctx, c)
 		return a, "", index, err
 	}
-	err = s.requireVersion(fsm.VersionRequests,
-		"requests require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-	if err != nil {
+	if err := s.requireRequests(); err != nil {
 		return a, "", 0, err
 	}
 	c.Key = cmp.Or(c.Key, "~"+rand.Text())
 	a, index, err = eng.Request(ctx, c)
 	return a, convert.FormatRequestID(a.Request), index, err
+}
+
+func (s *server) requireRequests() error {
+	return s.requireVersion(fsm.VersionRequests,
+		"requests require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }
 
 var _ = declare("AwaitReply", policy{roles: authz.Read, scope: authz.Namespace})

@@ -99,19 +99,30 @@ func (s *server) messageSum(sum uint64) uint64 {
 	return sum
 }
 
-// submitWithSignal submits a job and sends it a signal in one entry.
-func (s *server) submitWithSignal(
-	ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult,
-) {
+// signalWithStart returns the command that submits a job and sends it a signal.
+func (s *server) signalWithStart(
+	ctx context.Context, q *apiv1.JobSignal, job *fsmpb.SubmitJob, id string,
+) (*fsmpb.SendSignal, error) {
 	c := &fsmpb.SendSignal{
 		Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job,
 		Request: q.GetRequest(), Sum: s.messageSum(q.GetSum()),
 	}
 	fillSignalDefaults(ctx, c)
 	if c.Key == "" {
-		c.Key = "~" + r.GetId() // a retried call has the same job ID, and so the same key
+		c.Key = "~" + id // a retried call has the same job ID, and so the same key
 	}
 	err := s.requireSignals()
+	if err == nil && c.Request {
+		err = s.requireRequests()
+	}
+	return c, err
+}
+
+// submitWithSignal submits a job and sends it a signal in one entry.
+func (s *server) submitWithSignal(
+	ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult,
+) {
+	c, err := s.signalWithStart(ctx, q, job, r.GetId())
 	if err == nil {
 		var a fsm.Answer
 		var request string
