@@ -240,4 +240,6 @@ var Table = []Row{
 		{Job: id, State: 1, Step: 2, StepState: 3, From: &fsmpb.JournalCut{Entry: 4}, Rejection: "r"},
 	}}},
 	{NotModeled: noExistingJob, Golden: &fsmpb.ReplayDelivery{Namespace: "ns", InBackoffAfter: new(uint64(1))}},
+	{Golden: &fsmpb.WriteJournal{Session: 1, Records: []*fsmpb.JournalRecord{{Question: id}}}},
+	{Golden: &fsmpb.CreateLink{Job: id, Question: &fsmpb.QuestionRef{Step: 1, Entry: 2, Id: id}}},
 }
