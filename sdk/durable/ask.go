@@ -36,6 +36,7 @@ type question struct {
 	link       sdk.Link[any]
 	typ        any         // a nil pointer to the type of the answers
 	recipients []recipient // one for each person, in the order in which they were asked
+	unsent     error       // why ask has closed the question
 }
 
 type recipient struct {
@@ -111,17 +112,14 @@ func (q *Question[T]) Send(
 // function already has its outcome, Get then returns an error.
 func (q *Question[T]) Cancel(ctx context.Context) {
 	if !q.done {
-		q.close(ctx, fmt.Errorf("question %s was canceled", q.name))
+		executionOf(ctx, "Cancel").CloseQuestion(q.entry)
+		q.done = true
+		q.err = fmt.Errorf("question %s was canceled", q.name)
 	}
 }
 
-func (q *question) close(ctx context.Context, err error) {
-	executionOf(ctx, "Cancel").Withdraw(q.entry)
-	q.done = true
-	q.err = err
-}
-
-// ask opens the question and sends a link to each recipient. It fails if nobody has got one.
+// ask opens the question and sends a link to each recipient. If nobody has got one, it closes the
+// question. The function learns that only from a wait, so that a retry of that wait asks again.
 func (q *question) ask(ctx context.Context) {
 	x := executionOf(ctx, "Ask")
 	if limit := dag.MaxName - len(waitPrefix); len(q.name) > limit {
@@ -134,8 +132,10 @@ func (q *question) ask(ctx context.Context) {
 			failures = append(failures, err)
 		}
 	}
+	q.unsent = nil
 	if len(failures) == len(q.recipients) {
-		q.close(ctx, failures[0])
+		q.unsent = failures[0]
+		x.CloseQuestion(q.entry)
 	}
 }
 
@@ -170,11 +170,14 @@ func (q *question) settle(ctx context.Context) bool {
 		return true
 	}
 	failure := replay.Of(ctx).Answer(q.entry, decoder(ctx, "answer", q.into))
-	if failure.GetType() == replay.ErrorWithdrawn {
+	switch {
+	case failure == nil:
+	case failure.Type == replay.ErrorQuestionClosed && q.unsent != nil:
+		q.err = q.unsent
+	case failure.Type == replay.ErrorWithdrawn, failure.Type == replay.ErrorQuestionClosed: // by older code
 		q.ask(ctx)
-		return q.done
-	}
-	if failure != nil {
+		return false
+	default:
 		q.err = fmt.Errorf("%w: %s", ErrTimeout, failure.Message)
 	}
 	q.done = true

@@ -311,6 +311,7 @@ func TestAsk_ARetrySendsWhatFailedAndKeepsAnUnusedAnswer(t *testing.T) {
 				}
 				return o.mail("pay")(ctx, url)
 			})
+			durable.Now(ctx) // so the failed step is not the last entry
 			if early {
 				if _, err := durable.Receive(ctx, proceed, 10*time.Second); err != nil {
 					return "", err
@@ -321,6 +322,9 @@ func TestAsk_ARetrySendsWhatFailedAndKeepsAnUnusedAnswer(t *testing.T) {
 		o.serve(f)
 		job := submit(o.world, f, false)
 		wantFailure(o.world, job, "step ask allow: declined")
+		if e, _ := o.Client().Explain(o.ctx, job.ID()); strings.Contains(e.String(), "replays") {
+			o.Errorf("the explanation is %v", e)
+		}
 		o.must(job.Retry(o.ctx))
 		o.answer(o.read("pay"), "Yes")
 		wantResult(o.world, job, "ann:true")

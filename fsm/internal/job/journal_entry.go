@@ -104,8 +104,11 @@ func (x *Entry) Finished() bool { return x.FinishedMS != 0 }
 // ErrorWaitTimeout is the error type of a signal, reply or question whose timeout has expired.
 const ErrorWaitTimeout = "fanfold.SignalTimeout"
 
-// ErrorWithdrawn is the error type of a question that was withdrawn, and of the wait that finds it so.
-const ErrorWithdrawn = "fanfold.QuestionWithdrawn"
+// Error types of a question, and of the wait that it wins.
+const (
+	ErrorWithdrawn      = "fanfold.QuestionWithdrawn" // by a retry or fork; the worker asks again
+	ErrorQuestionClosed = "fanfold.QuestionClosed"    // by its function, as when it cannot be sent
+)
 
 // RetriedIfLast reports whether a retry of the job removes the entry from the end of its journal. A
 // wait that was interrupted thus starts again, and so does its timeout.

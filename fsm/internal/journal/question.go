@@ -16,7 +16,7 @@ import (
 // that, but would also repeat the calls in between. So the entry stays, and its outcome becomes
 // "withdrawn", which no remaining entry can contradict. The worker then appends a new question.
 
-// withdrawnSeq makes a withdrawn question win its wait, also against a timer that has long expired.
+// withdrawnSeq makes a withdrawn or closed question win its wait, also against an expired timer.
 const withdrawnSeq = 1
 
 // expireQuestion finishes question n, which is due. The caller saves the header.
@@ -46,7 +46,7 @@ func (f function) takeOutcome(h *job.Journal, n, wait uint64) *fsmpb.Error {
 func (f function) cancelQuestion(n uint64, e *job.Entry) {
 	h := f.header()
 	e.Seq = withdrawnSeq
-	f.finish(h, n, e, job.Value{}, &fsmpb.Error{Type: job.ErrorWithdrawn, Message: "withdrawn by the function"})
+	f.finish(h, n, e, job.Value{}, &fsmpb.Error{Type: job.ErrorQuestionClosed, Message: "closed by the function"})
 	f.save(h)
 }
 
@@ -60,7 +60,7 @@ func (f function) withdraw(e *job.Entry, keep uint64) bool {
 	e.TakenBy = 0
 	if e.Err.GetType() != job.ErrorWithdrawn {
 		e.Value = job.Value{} // never a blob
-		e.Err = &fsmpb.Error{Type: job.ErrorWithdrawn, Message: "withdrawn by a retry or fork, to be asked again"}
+		e.Err = &fsmpb.Error{Type: job.ErrorWithdrawn, Message: "withdrawn by a retry or fork"}
 		e.FinishedMS = f.t.Now
 		e.Seq = withdrawnSeq
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -16,9 +17,11 @@ const (
 	questionIDBytes  = 16
 )
 
-// ErrorWithdrawn is the type of Entry.Err for a question that was canceled, or that a retry or fork
-// has closed.
-const ErrorWithdrawn = "fanfold.QuestionWithdrawn"
+// The types of Entry.Err for a question that has not timed out.
+const (
+	ErrorWithdrawn      = "fanfold.QuestionWithdrawn" // by a retry or fork
+	ErrorQuestionClosed = "fanfold.QuestionClosed"    // by CloseQuestion
+)
 
 // Ask opens a question with the next write. The timeout must not be 0.
 func (x *Execution) Ask(name, text string, timeout time.Duration) *Entry {
@@ -50,11 +53,11 @@ func (x *Execution) QuestionRef(e *Entry) *apiv1.QuestionRef {
 	return &apiv1.QuestionRef{Step: x.host().Assignment().GetTask().GetStep(), Entry: x.numberOf(e), Id: e.question}
 }
 
-// Withdraw closes a question, with the next write.
-func (x *Execution) Withdraw(e *Entry) {
+// CloseQuestion closes a question, with the next write.
+func (x *Execution) CloseQuestion(e *Entry) {
 	x.enter(e.name)
 	defer x.leave()
-	if n := x.numberOf(e); !e.finished {
+	if n := x.numberOf(e); !e.finished && !slices.Contains(x.cancels, n) {
 		x.cancels = append(x.cancels, n)
 	}
 	if len(x.cancels) >= maxRunningCalls { // the limit of one write
