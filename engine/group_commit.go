@@ -23,6 +23,8 @@ type queue struct {
 
 func (q *queue) push(r *request) { q.requests = append(q.requests, r) }
 
+func (q *queue) pushFront(r *request) { q.requests = slices.Insert(q.requests, q.head, r) }
+
 func (q *queue) empty() bool { return q.head == len(q.requests) }
 
 func (q *queue) rest() []*request { return q.requests[q.head:] }

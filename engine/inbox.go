@@ -60,6 +60,10 @@ func (b *inbox) push(c class, r *request) error {
 	if b.closed != nil {
 		return b.closed
 	}
+	if r.resumes {
+		b.admit(c, r)
+		return nil
+	}
 	if b.full(c, r) {
 		return &OverloadedError{What: c.String(), RetryAfter: b.retryAfter(b.waiting[c])}
 	}

@@ -85,7 +85,7 @@ func (e *Engine) entryLimit() load {
 	return full
 }
 
-// arrived appends a request to its lane.
+// arrived adds a request to its lane.
 func (e *Engine) arrived(r *request) {
 	r.receivedAt = e.mono()
 	e.senders.heard(r.namespace, r.receivedAt)
@@ -93,7 +93,11 @@ func (e *Engine) arrived(r *request) {
 	if l := r.lane; l.empty() {
 		e.lanes[l.class] = append(e.lanes[l.class], l)
 	}
-	r.lane.push(r)
+	if r.resumes {
+		r.lane.pushFront(r)
+	} else {
+		r.lane.push(r)
+	}
 }
 
 // drain moves commands of a class into an entry up to max, which only a first command may exceed.
@@ -173,7 +177,11 @@ func (e *Engine) serve(l *lane, en *entry, max load) {
 		if n == 0 {
 			return
 		}
-		e.dequeued = append(e.dequeued, dequeued{l, load{n, bytes}})
+		var dropped load
+		if r.oneEntry {
+			dropped = r.dropRest()
+		}
+		e.dequeued = append(e.dequeued, dequeued{l, dropped.add(n, bytes)})
 		en.commands += n
 		en.parts = append(en.parts, part{r, n})
 		if r.next == len(r.ends) {

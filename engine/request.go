@@ -42,6 +42,25 @@ type request struct {
 	opens      *Stream
 	reply      reply
 	abandoned  atomic.Bool // the caller has left; skip the request unless it is partly proposed
+	placement
+}
+
+// placement says how the parts of an ordered submission get into entries; see submit_order.go.
+type placement struct {
+	// oneEntry drops the commands that the request's first entry has no room for.
+	oneEntry bool
+	// resumes marks the rest of a request that was admitted and has waited for its turn. If each
+	// part waited behind a backlog again, the request would never finish within its timeout.
+	resumes bool
+}
+
+// dropRest removes the commands that are in no entry yet, and returns their load.
+func (r *request) dropRest() load {
+	rest := load{len(r.ends) - r.next, len(r.frames) - r.start()}
+	r.units = r.units * r.next / len(r.ends)
+	r.unanswered -= rest.commands
+	r.ends = r.ends[:r.next]
+	return rest
 }
 
 // reply receives the outcome of a request. The loop calls it, so it must not block.
@@ -91,7 +110,7 @@ func (r *request) answer(index uint64, part []fsm.Answer) {
 // deferred, because their entry's work budget was used up, are proposed again at the end of the
 // queue.
 func (e *Engine) execute(ctx context.Context, c class, cmds ...*fsmpb.Command) (*request, error) {
-	r, err := e.executeRound(ctx, c, cmds)
+	r, err := e.executeRound(ctx, c, cmds, placement{})
 	for err == nil {
 		var left []int
 		for i := range r.answers {
@@ -107,7 +126,7 @@ func (e *Engine) execute(ctx context.Context, c class, cmds ...*fsmpb.Command) (
 			again[n] = cmds[i]
 		}
 		var next *request
-		next, err = e.executeRound(ctx, c, again)
+		next, err = e.executeRound(ctx, c, again, placement{})
 		if err != nil && len(left) < len(cmds) {
 			return r, fmt.Errorf("%w (%d of %d commands were applied: %v)", ErrOutcomeUnknown, len(cmds)-len(left), len(cmds), err)
 		}
@@ -121,7 +140,7 @@ func (e *Engine) execute(ctx context.Context, c class, cmds ...*fsmpb.Command) (
 	return r, err
 }
 
-func (e *Engine) executeRound(ctx context.Context, c class, cmds []*fsmpb.Command) (*request, error) {
+func (e *Engine) executeRound(ctx context.Context, c class, cmds []*fsmpb.Command, p placement) (*request, error) {
 	reply := make(callerReply, 1)
 	to := e.admission.track(cmds, reply)
 	r, err := newRequest(laneOf(ctx, cmds[0]), cmds, to)
@@ -129,6 +148,7 @@ func (e *Engine) executeRound(ctx context.Context, c class, cmds []*fsmpb.Comman
 		untrack(to)
 		return nil, err
 	}
+	r.placement = p
 	return r, e.send(ctx, c, r, reply)
 }
 

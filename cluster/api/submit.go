@@ -25,7 +25,8 @@ import (
 
 var _ = declare("SubmitJobs", policy{roles: authz.Submit, scope: authz.PerJob})
 
-// SubmitJobs returns a result for each job. A rejected job does not affect the others.
+// SubmitJobs returns a result for each job. A rejected job does not affect the others, except that
+// the later jobs of its unique key share a temporary rejection.
 func (s *server) SubmitJobs(
 	ctx context.Context, req *connect.Request[apiv1.SubmitJobsRequest],
 ) (*connect.Response[apiv1.SubmitJobsResponse], error) {
@@ -63,6 +64,8 @@ func (s *server) submitJobs(
 	messages := make([]submitted, len(slab))
 	caller, scope := authz.FromContext(ctx), s.callScope(ctx)
 	names := nameResolver{s: s, eng: eng}
+	var keys submitKeys
+	var signaled []int // the indexes in slab of the jobs with a signal
 	var signals sync.WaitGroup
 	failed := false
 	defer func() {
@@ -91,11 +94,22 @@ func (s *server) submitJobs(
 			slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)
 			continue
 		}
-		if signal := j.GetSignal(); signal != nil {
-			signals.Go(func() { s.submitWithSignal(ctx, eng, signal, job, &slab[i]) })
+		if len(slab) > 1 {
+			keys.add(i, job.Namespace, j, s.graphs)
+		}
+		if j.GetSignal() != nil {
+			signaled = append(signaled, i)
 			continue
 		}
 		jobs, sent = append(jobs, job), append(sent, i)
+	}
+	if len(keys.repeats) > 0 {
+		err := s.submitInOrder(ctx, eng, req, messages, &keys, res)
+		failed = err != nil
+		return res, err
+	}
+	for _, i := range signaled {
+		signals.Go(func() { s.submitWithSignal(ctx, eng, req.Jobs[i].Signal, &messages[i].job, &slab[i]) })
 	}
 	if len(jobs) == 0 && len(slab) > 0 {
 		return res, nil
