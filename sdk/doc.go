@@ -136,7 +136,8 @@
 //   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.Fork],
 //     [Client.ChangeInput].
 //   - Dead-letter queue: [Client.Dead], [Client.StartRedrive].
-//   - Errors: [JobError], [DeclareError], [APIError], and sentinels such as [ErrNotFound].
+//   - Errors: [JobError], [DeclareError], [APIError], [OutcomeUnknownError], and sentinels such as
+//     [ErrNotFound].
 //
 // # Side effects
 //

@@ -42,6 +42,7 @@ var (
 	// ErrOutcomeUnknown means that the deadline passed while a change was in flight, so it may or
 	// may not have taken effect. If it wraps another error, such as ErrNotEnded or ErrNotFound, one
 	// try was interrupted and the next was rejected, possibly because the first had succeeded.
+	// Before you repeat a submission, see [OutcomeUnknownError].
 	ErrOutcomeUnknown = errors.New("outcome unknown")
 	// ErrDenied means that authentication or authorization failed. See ClientConfig.Token and
 	// ClientConfig.Certificates.

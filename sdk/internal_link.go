@@ -75,6 +75,10 @@ func (linkedClients) Encode(
 	if err != nil {
 		return nil, err
 	}
+	if p.job.GetOptions().GetUnique().GetOnConflict() == string(Wait) {
+		warnOnce(c.log, c.cfg.Namespace, "the outbox keeps no order: jobs that wait for a key run one at a time, "+
+			"but not necessarily in the order in which they were enqueued")
+	}
 	return p.job, nil
 }
 

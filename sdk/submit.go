@@ -81,7 +81,11 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 	all := []*submission{p}
 	one.send(all)
 	if err := one.wait(all); err != nil {
-		return "", false, fmt.Errorf("sdk: submit: %w", err)
+		abandon(all, err)
+		p = all[0]
+	}
+	if p.outcomeUnknown() {
+		return "", false, fmt.Errorf("sdk: submit: %w", unknownJob(p.job, p.err))
 	}
 	if p.err != nil {
 		return "", false, fmt.Errorf("sdk: submit: %w", p.err)
@@ -140,7 +144,9 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	var input *apiv1.Value
 	if s.deferred {
 		input = &apiv1.Value{Inline: doc}
-	} else if input, err = c.value(ctx, doc, false); err != nil {
+	} else if input, err = c.value(ctx, doc, false); errors.Is(err, ErrOutcomeUnknown) {
+		return nil, fmt.Errorf("the job was not sent, so it is safe to submit again: %w", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if s.job.Signal != nil {
@@ -177,8 +183,13 @@ func (s *submitSettings) checkUTF8() error {
 // while later inputs are still being encoded. Each job is stored atomically, but the call as a
 // whole is not a transaction. For completion callbacks, see [Client.NewBatch].
 //
-// The jobs are returned in the order of the inputs. A job that was not stored is nil, and the error
-// joins the reasons. If ctx has no deadline, the call fails after 30 s without progress.
+// The jobs are returned in the order of the inputs. A job that is not known to be stored is nil,
+// and the error joins the reasons. It is an [*OutcomeUnknownError] if some of those may exist. If
+// ctx has no deadline, the call fails after 30 s without progress.
+//
+// With a key from [Unique], [Throttle], [Debounce] or [KeepLatest], the jobs are stored in the
+// order of the inputs. If one fails for a temporary reason, such as a full queue, the later ones
+// fail too.
 func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, Out], inputs []In, opts ...SubmitOption) ([]*Job[Out], error) {
 	graph, err := u.definition().encodedGraph()
 	if err != nil {
@@ -226,14 +237,13 @@ type Submittable[In, Out any] interface {
 }
 
 // SubmitRawBatch is the untyped form of [SubmitBatch]. ids is in the order of jobs, with "" for a
-// job that was not stored.
+// job that is not known to be stored.
 func (c *Client) SubmitRawBatch(ctx context.Context, jobs []RawJob, opts ...SubmitOption) (ids []string, err error) {
 	ids, _, err = c.submitAll(ctx, len(jobs), opts, func(i int) (RawJob, error) { return jobs[i], nil })
 	return ids, err
 }
 
-// submitAll submits n jobs. It sends the first ones while it is still encoding the rest, so that
-// client and leader work in parallel.
+// submitAll submits n jobs.
 func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job func(int) (RawJob, error)) (ids []string, existing []bool, err error) {
 	checkClientCall(ctx)
 	if n == 0 {
@@ -249,42 +259,78 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 	if len(common.errs) > 0 { // report once what would fail every job
 		return nil, nil, fmt.Errorf("sdk: submit: %w", errors.Join(common.errs...))
 	}
-	all := make([]*submission, n)
-	call := c.submits.begin(ctx, n)
-	defer call.end()
-	ready := make([]*submission, 0, min(n, maxBatch))
-	for i := range all {
+	prepare := func(i int) (p *submission) {
 		raw, err := job(i)
 		if err == nil {
-			all[i], err = c.prepareToSend(ctx, raw, opts)
+			p, err = c.prepareToSend(ctx, raw, opts)
 		}
-		if err == nil {
-			ready = append(ready, all[i])
+		if err != nil {
+			p = &submission{err: err}
+			p.finished.Store(true)
+		}
+		return p
+	}
+	all := make([]*submission, n)
+	if common.job.GetOptions().GetUnique().GetKey() != "" {
+		err = c.submitInOrder(ctx, all, prepare)
+	} else {
+		err = c.submitConcurrently(ctx, all, prepare)
+	}
+	return reportAll(all, err)
+}
+
+// submitConcurrently fills all with submissions and their outcomes, and returns the error of those
+// that it has abandoned. It sends the first ones while it is still encoding the rest, so that
+// client and leader work in parallel.
+func (c *Client) submitConcurrently(ctx context.Context, all []*submission, prepare func(int) *submission) error {
+	call := c.submits.begin(ctx, len(all))
+	defer call.end()
+	ready := make([]*submission, 0, min(len(all), maxBatch))
+	for i := range all {
+		p := prepare(i)
+		all[i] = p
+		if p.err == nil {
+			ready = append(ready, p)
 		} else {
-			all[i] = &submission{call: call}
-			all[i].finish(nil, err)
+			p.call = call
+			p.finish(nil, p.err)
 		}
-		if len(ready) == maxBatch || i == n-1 {
+		if len(ready) == maxBatch || i == len(all)-1 {
 			call.send(ready)
 			ready = ready[:0]
 			runtime.Gosched() // let the sender run now; another processor would be slow to pick it up
 		}
 	}
-	err = call.wait(all)
-	if len(c.cfg.OnSubmit) > 0 {
-		reportDone(all, err)
-	}
+	err := call.wait(all)
 	if err != nil {
-		return nil, nil, fmt.Errorf("sdk: submit: %w", err)
+		abandon(all, err)
 	}
-	ids, existing = make([]string, n), make([]bool, n)
+	return err
+}
+
+// reportAll calls the callbacks of a bulk submission, and returns its results.
+func reportAll(all []*submission, callErr error) (ids []string, existing []bool, err error) {
+	ids = make([]string, len(all))
+	existing = make([]bool, len(all))
 	var errs []error
+	var unknown, abandoned bool
 	for i, p := range all {
-		if p.err != nil {
-			errs = append(errs, fmt.Errorf("sdk: submit: job %d: %w", i, p.err))
+		p.onDone.call(p.result.GetId(), p.err)
+		if p.err == nil {
+			ids[i], existing[i] = p.result.Id, p.result.Existing
 			continue
 		}
-		ids[i], existing[i] = p.result.Id, p.result.Existing
+		unknown = unknown || p.outcomeUnknown()
+		abandoned = abandoned || p.abandoned
+		if !p.abandoned {
+			errs = append(errs, fmt.Errorf("sdk: submit: job %d: %w", i, p.err))
+		}
+	}
+	if abandoned {
+		errs = append(errs, fmt.Errorf("sdk: submit: %w", callErr))
+	}
+	if unknown {
+		return ids, existing, unknownJobs(all, errors.Join(errs...))
 	}
 	return ids, existing, errors.Join(errs...)
 }
@@ -310,18 +356,6 @@ type callbacks []func(id string, err error)
 func (c callbacks) call(id string, err error) {
 	for _, f := range c {
 		f(id, err)
-	}
-}
-
-// reportDone calls the callbacks of a bulk submission. If the call as a whole has failed, the
-// submissions may still be in flight, and their results must not be read.
-func reportDone(all []*submission, callErr error) {
-	for _, p := range all {
-		if callErr != nil {
-			p.onDone.call("", callErr)
-		} else {
-			p.onDone.call(p.result.GetId(), p.err)
-		}
 	}
 }
 

@@ -43,13 +43,29 @@ type submission struct {
 	flight atomic.Pointer[callState] // of its request; nil while it is queued
 	// its caller was told that nothing was stored, so later tries omit it; guarded by flight's mu
 	withdrawn bool
-	result    *apiv1.SubmitResult // result or err is set before call.left is decremented
+	result    *apiv1.SubmitResult // result or err is set before finished
 	err       error
+	finished  atomic.Bool
+	ordered   bool // it must share a request with the other submissions of its call
+	abandoned bool // err is that of the whole call
 	onDone    callbacks
+}
+
+// abandon replaces the submissions that have no result, which a sender may still use, by copies
+// that have failed with err. Elements may be nil.
+func abandon(all []*submission, err error) {
+	for i, p := range all {
+		if p == nil {
+			all[i] = &submission{err: err, abandoned: true}
+		} else if !p.finished.Load() {
+			all[i] = &submission{job: p.job, onDone: p.onDone, err: err, abandoned: true}
+		}
+	}
 }
 
 func (p *submission) finish(result *apiv1.SubmitResult, err error) {
 	p.result, p.err = result, err
+	p.finished.Store(true)
 	if p.call.left.Add(-1) == 0 {
 		p.call.done <- struct{}{} // from here on, only the caller may use the call
 	}
@@ -142,7 +158,7 @@ func (c *submitCall) send(some []*submission) {
 }
 
 // wait waits for the results of all submissions. After an error some may still be in flight, and
-// the caller must not access them.
+// the caller must read only those that have finished.
 func (c *submitCall) wait(all []*submission) error {
 	ctx := c.ctx
 	var timeout <-chan time.Time
@@ -293,6 +309,9 @@ func (s *submitter) take(o *callState) []*submission {
 	for n < len(s.queue) && n < maxBatch && (n == 0 || size+s.queue[n].size <= maxBytes) {
 		size += s.queue[n].size
 		n++
+	}
+	for !maySplit(s.queue, n) {
+		n--
 	}
 	if n == 0 || len(s.queue) < min(s.inFlight, maxBatch) {
 		s.senders--

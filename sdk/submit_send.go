@@ -30,11 +30,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 		if len(left) == 0 {
 			return nil
 		}
-		req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(left))}
-		for i, p := range left {
-			req.Jobs[i] = p.job
-		}
-		res, err := s.call(ctx, api, req, left[0].size > maxBytes)
+		res, err := s.call(ctx, api, left)
 		if err != nil {
 			onRetry()
 			return err
@@ -73,17 +69,24 @@ func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []
 // call sends one request, normally on a pooled stream. It uses a unary call if the node may reject
 // the request for its size before reading it, if the client has interceptors or a custom HTTP
 // client, or behind a proxy, where it also splits the request to fit the proxy's limit.
-func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
+func (s *submitter) call(
+	ctx context.Context, api apiv1connect.FanfoldClient, batch []*submission,
+) (*apiv1.SubmitJobsResponse, error) {
+	req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(batch))}
+	for i, p := range batch {
+		req.Jobs[i] = p.job
+	}
+	large := batch[0].size > maxBytes
 	proxied := s.client.router.Proxied(s.client.baseOf(api))
 	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
 		return s.streams.submit(ctx, api, req)
 	}
-	if n := len(req.Jobs) / 2; proxied && n > 0 && req.SizeVT() > requestMax {
-		first, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[:n]}, false)
+	if n := middle(batch); proxied && n > 0 && req.SizeVT() > requestMax {
+		first, err := s.call(ctx, api, batch[:n])
 		if err != nil {
 			return nil, err
 		}
-		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
+		rest, err := s.call(ctx, api, batch[n:])
 		if err != nil { // hide its code, which may claim that nothing was stored
 			return nil, fmt.Errorf("only some of the jobs were submitted: %s", plainText(err))
 		}
@@ -113,7 +116,9 @@ func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submis
 		switch info.Code {
 		case "OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN":
 			left = append(left, p)
-			err = apiError(info)
+			if !errors.Is(err, ErrOutcomeUnknown) { // another job's rejection must not hide that
+				err = apiError(info)
+			}
 		default:
 			p.finish(nil, apiError(info))
 		}

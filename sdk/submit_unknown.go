@@ -1,0 +1,69 @@
+package sdk
+
+import (
+	"errors"
+	"fmt"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// OutcomeUnknownError is the error of a submission that may or may not have been stored. It matches
+// [ErrOutcomeUnknown] and its cause in errors.Is.
+//
+// A plain repeat can create a second job. Repeat the submission with the same input and options,
+// and unless those have a [JobKey], add [JobID] with the ID from this error. A key lasts at least
+// 24 hours, but an ID only while its job is retained.
+type OutcomeUnknownError struct {
+	// JobIDs has the ID for each input, in their order. For Submit, that is one.
+	JobIDs []string
+
+	advice string
+	cause  error
+}
+
+func (e *OutcomeUnknownError) Error() string {
+	if errors.Is(e.cause, ErrOutcomeUnknown) {
+		return fmt.Sprintf("%v; %s", e.cause, e.advice)
+	}
+	return fmt.Sprintf("%v; %v after an earlier try: %s", e.cause, ErrOutcomeUnknown, e.advice)
+}
+
+// Unwrap returns ErrOutcomeUnknown and the errors that have ended the call.
+func (e *OutcomeUnknownError) Unwrap() []error { return []error{ErrOutcomeUnknown, e.cause} }
+
+func unknownJob(job *apiv1.Job, cause error) error {
+	option := fmt.Sprintf("sdk.JobID(%q)", job.Id)
+	if job.Key != "" {
+		option = "the same sdk.JobKey"
+	}
+	advice := fmt.Sprintf("job %s may exist: to avoid a second job, repeat the call with %s", job.Id, option)
+	return &OutcomeUnknownError{JobIDs: []string{job.Id}, advice: advice, cause: cause}
+}
+
+func unknownJobs(all []*submission, cause error) error {
+	ids := make([]string, len(all))
+	var failed []string
+	for i, p := range all {
+		ids[i] = p.job.GetId()
+		if ids[i] == "" { // it was never encoded; an ID spares the caller a special case
+			ids[i] = NewJobID()
+		}
+		if p.err != nil {
+			failed = append(failed, ids[i])
+		}
+	}
+	advice := fmt.Sprintf("up to %d jobs that were not returned may exist, beginning with %s: to avoid duplicates, "+
+		"submit them singly and in order, each with sdk.JobID and its ID from sdk.OutcomeUnknownError",
+		len(failed), failed[0])
+	return &OutcomeUnknownError{JobIDs: ids, advice: advice, cause: cause}
+}
+
+// outcomeUnknown reports whether a finished submission has failed, but may have created its job. A
+// rejection of the job itself holds for its earlier tries too. Others, as of a token, do not.
+func (p *submission) outcomeUnknown() bool {
+	if errors.Is(p.err, ErrOutcomeUnknown) {
+		return true
+	}
+	wasSent := p.flight.Load() != nil
+	return p.err != nil && wasSent && !isAny(p.err, ErrInvalid, ErrConflict, ErrExists, ErrNotFound) && p.mayExist()
+}
