@@ -45,7 +45,7 @@ func (h *harness) watchFunctions(ctx context.Context, input []byte, next sdk.Han
 	result, err := next(inner, input)
 	if held, ok := err.(*replay.HeldError); ok {
 		detail := h.script.explainClock(held)
-		if p, ok := held.Err.(*sdk.PanicError); ok {
+		if p, ok := errors.AsType[*sdk.PanicError](held.Err); ok {
 			detail = "\n" + string(p.Stack)
 		}
 		h.abort(fmt.Errorf("%w: function %s is %v%s", errCannotFinish, sdk.Info(ctx).Task, held, detail))

@@ -52,6 +52,7 @@ func (s *script) startCluster(t *testing.T) (_ *Cluster, stop func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.warnIn(t)
 	return c, func() {
 		c.Close()
 		emptyPools()

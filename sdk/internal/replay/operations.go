@@ -29,6 +29,9 @@ func (x *Execution) find(id identity, kind string) *Entry {
 	for {
 		if e := x.byName[id]; e != nil {
 			x.meet(e, kind)
+			if e.number == x.ordered {
+				x.noteIfPanicking(kind, id, e.number)
+			}
 			return e
 		}
 		if kind == kindStep && id == (identity{x.begun.GetName(), x.begun.GetOccurrence()}) {
@@ -44,6 +47,7 @@ func (x *Execution) find(id identity, kind string) *Entry {
 			x.awaitRoom(0)
 		default:
 			x.checkRoom()
+			x.noteIfPanicking(kind, id, uint64(len(x.entries))+1)
 			x.host().SetReplaying(false)
 			return nil
 		}

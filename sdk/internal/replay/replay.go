@@ -123,7 +123,8 @@ type Execution struct {
 	promised []identity        // the steps whose keys compensations have got
 	changes  map[string]*change
 	batch    signalBatch
-	warned   bool // of a deviation
+	warned   bool               // of a deviation
+	deferred *deferredOperation // nil unless the latest operation ran during a panic
 }
 
 // Run runs one attempt of a function: it resumes its parked execution or starts another, and returns
@@ -203,7 +204,7 @@ func (x *Execution) main(input []byte, handler Handler) {
 		if v := recover(); v != nil {
 			err = t.host.Panicked(v, debug.Stack())
 			if x.strict {
-				err = &HeldError{x.reached.Load() + 1, err}
+				err = &HeldError{x.reached.Load() + 1, x.explainDeferred(err)}
 			} else if x.cursor == x.ordered {
 				x.PublishViews()
 			}
