@@ -62,6 +62,9 @@ func requireBody(name string, has bool) {
 // A function from [Define] may test one change in several places, and gets one answer. Only in a loop can
 // false turn into true: in the first new iteration, at the first of those places.
 //
+// The run after [Continue] and a called function get answers of their own. To move a step there,
+// call Changed once and pass its answer in the input; otherwise the step can run in both places.
+//
 //	if durable.Changed(ctx, "fee") {
 //		_, err = durable.Step(ctx, "fee", chargeFee)
 //	}
