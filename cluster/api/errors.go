@@ -51,6 +51,9 @@ const noLeaderRetryMS = 100
 // shortly. Clients back off from there.
 const handOverRetryMS = 5
 
+// safeRetry ends the message of an unknown outcome.
+const safeRetry = "a retry is safe with the same ID or idempotency key"
+
 // maxErrorMessage limits the message of a rejection, which may quote the request.
 const maxErrorMessage = 32 << 10
 
@@ -78,7 +81,7 @@ func (s *server) classify(err error) *apiv1.ErrorInfo {
 		return s.notLeader()
 	case errors.Is(err, engine.ErrOutcomeUnknown):
 		return &apiv1.ErrorInfo{Code: convert.CodeOutcomeUnknown,
-			Message: "the leader changed during the call, which may have taken effect: it is safe to retry"}
+			Message: "the leader changed during the call, which may have taken effect: " + safeRetry}
 	case errors.Is(err, fsm.ErrNotFound):
 		return &apiv1.ErrorInfo{
 			Code: string(fsm.CodeNotFound), Subcode: subcode.UnknownJob,

@@ -218,5 +218,6 @@ func (s *server) forwardFailed(ctx context.Context, leader string, err error) er
 			Message: "the leader at " + leader + " is unreachable; try again"})
 	}
 	return wireError(&apiv1.ErrorInfo{Code: convert.CodeOutcomeUnknown,
-		Message: "the connection to the leader at " + leader + " was lost, and the call may have taken effect: it is safe to retry"})
+		Message: "the connection to the leader at " + leader + " was lost, and the call may have taken effect: " +
+			safeRetry})
 }

@@ -66,11 +66,14 @@ public sealed class FanfoldOptions
 public sealed class FanfoldException(string code, string message, Exception? inner = null) : Exception(message, inner)
 {
     public string Code { get; } = code;
+    /// <summary>With OUTCOME_UNKNOWN from EnqueueAsync: the key with which to repeat the call.</summary>
+    public string? JobKey { get; internal init; }
     internal bool Transient => Code is "NO_LEADER" or "NOT_LEADER" or "OUTCOME_UNKNOWN" or "OVERLOADED";
     // For a worker's requests: it is none of a node's rejections. A proxy's JSON can have a code too.
     internal bool FromProxy => Status is 404 or >= 502 ||
         (Status != 409 && Code is not ("INVALID" or "UNAUTHENTICATED" or "FORBIDDEN" or "TOO_LARGE" or "INTERNAL"));
     internal int Status { get; init; }
+    internal bool AfterUnknownTry { get; set; }
 }
 
 /// <summary>A handler's error that other languages can recognize by its Type, or that is not retried.</summary>
@@ -154,13 +157,14 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
     /// <summary>Returns the job's ID once it is durable. For a day, the same key returns the same job.</summary>
     public async Task<string> EnqueueAsync<T>(JobType<T> type, T input, TimeSpan delay = default, string? key = null, CancellationToken cancel = default)
     {
-        var response = await SendAsync("/v1/jobs", new
+        key = string.IsNullOrEmpty(key) ? Guid.NewGuid().ToString() : key;
+        var response = await SubmitAsync(key, new
         {
             options.Namespace,
             task = type.Name,
             type.Queue,
             input = Connection.Decode(values.Write(input)),
-            key = string.IsNullOrEmpty(key) ? Guid.NewGuid().ToString() : key,
+            key,
             delayMs = Connection.Millis(delay),
             maxAttempts = type.Attempts,
             type.AtMostOnce,
@@ -243,6 +247,26 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         SendAsync("/fanfold.v1.Fanfold/" + Uri.EscapeDataString(method), request, cancel);
 
     public void Dispose() => nodes.Dispose();
+
+    // The node chooses the job's ID, so after a lost response only its key is known.
+    private async Task<JsonElement> SubmitAsync(string key, object request, CancellationToken cancel)
+    {
+        try
+        {
+            return await SendAsync("/v1/jobs", request, cancel);
+        }
+        catch (FanfoldException e) when (MayHaveSubmitted(e))
+        {
+            var advice = $"the job may exist: to avoid a second one, enqueue it again with key: \"{key}\"";
+            var cause = e.InnerException ?? e;
+            throw new FanfoldException("OUTCOME_UNKNOWN", $"{e.Message}; {advice}", cause) { JobKey = key };
+        }
+    }
+
+    // A node looks for the job of an earlier try before it rejects a job, but not before it rejects a token.
+    private static bool MayHaveSubmitted(FanfoldException e) => e.AfterUnknownTry
+        ? e.Code is not ("INVALID" or "CONFLICT" or "TOO_LARGE" or "OVER_BUDGET" or "QUEUE_DRAINING")
+        : e.Code == "OUTCOME_UNKNOWN";
 
     private Task<JsonElement> SendAsync(string path, object? request, CancellationToken cancel) => nodes.SendAsync(path, request, options.Timeout, cancel);
 }
@@ -474,6 +498,7 @@ internal sealed class Connection : IDisposable
         string path, object? request, TimeSpan retryFor, CancellationToken cancel, bool blocking = false)
     {
         var (body, began) = (request is null ? null : Encode(request), Environment.TickCount64);
+        var unknown = false;
         for (var tries = 0; ; tries++)
         {
             var node = Volatile.Read(ref current);
@@ -481,9 +506,14 @@ internal sealed class Connection : IDisposable
             {
                 return await TryAsync(nodes[node] + path, body, blocking, cancel);
             }
-            catch (FanfoldException e) when (e.Transient || e.Code == "HTTP" || e.Status >= 502)
+            catch (FanfoldException e)
             {
-                Interlocked.CompareExchange(ref current, (node + 1) % nodes.Length, node);
+                e.AfterUnknownTry = unknown;
+                var reason = (e.InnerException as HttpRequestException)?.HttpRequestError;
+                var unsent = reason is HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError;
+                unknown |= e.Code == "OUTCOME_UNKNOWN" && !unsent;
+                var nodeFailed = e.Transient || e.Code == "HTTP" || e.Status >= 502;
+                if (nodeFailed) Interlocked.CompareExchange(ref current, (node + 1) % nodes.Length, node);
                 if (!e.Transient) throw;
                 if (Environment.TickCount64 - began >= retryFor.TotalMilliseconds) throw new FanfoldException("OUTCOME_UNKNOWN", e.Message, e);
                 await Task.Delay(20 * Math.Min(tries, 25), cancel);

@@ -25,7 +25,21 @@ func infoOf(err error) *apiv1.ErrorInfo {
 	if info := errorinfo.Of(err); info != nil {
 		return info
 	}
-	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN", Message: "the call was interrupted: it is safe to retry"}
+	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN",
+		Message: "the call was interrupted: a retry is safe with the same ID or idempotency key"}
+}
+
+// submitError adds to an unknown outcome which job may exist, and whether a repeat is safe.
+func submitError(job *apiv1.Job, info *apiv1.ErrorInfo) error {
+	if info.Code != "OUTCOME_UNKNOWN" {
+		return &apiError{info}
+	}
+	advice := "repeat the request with the same key"
+	if job.Key == "" {
+		advice = "the request had no key, so a repeat can create a second job"
+	}
+	info.Message += fmt.Sprintf("; job %s may exist: %s", job.Id, advice)
+	return &apiError{info}
 }
 
 // statuses maps error codes to HTTP statuses. A code that is not listed gets 409 Conflict. Clients

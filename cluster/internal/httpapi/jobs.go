@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/wording"
@@ -83,17 +84,18 @@ func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv
 		return nil, err
 	}
 	job := &apiv1.Job{Namespace: q.Namespace, Graph: graph, Input: input, Key: q.Key, Options: &apiv1.JobOptions{StartInMs: q.DelayMS}}
+	job.Id = ulid.Make().String()
 	job.Workflow, job.Signal = q.Workflow, signal
 	if u := q.Unique; u != nil {
 		job.Options.Unique = &apiv1.Unique{Key: u.Key, OnConflict: u.OnConflict, SharedScope: u.SharedScope}
 	}
 	res, err := h.api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
 	if err != nil {
-		return nil, err
+		return nil, submitError(job, infoOf(err))
 	}
 	r := res.Msg.Results[0]
 	if r.Error != nil {
-		return nil, &apiError{r.Error}
+		return nil, submitError(job, r.Error)
 	}
 	return r, nil
 }

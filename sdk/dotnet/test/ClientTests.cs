@@ -16,6 +16,28 @@ internal static class ClientTests
         Check.Equal(2, runs);
     }
 
+    public static async Task AnUnknownOutcomeNamesTheKey(App app)
+    {
+        List<string?> keys = [];
+        var builder = WebApplication.CreateSlimBuilder();
+        builder.Logging.ClearProviders();
+        await using var proxy = builder.Build();
+        proxy.Urls.Add("http://127.0.0.1:0");
+        proxy.MapPost("/v1/jobs", (System.Text.Json.JsonElement job) =>
+        {
+            keys.Add(job.GetProperty("key").GetString());
+            return Results.StatusCode(keys.Count == 1 ? 502 : 404);
+        });
+        await proxy.StartAsync();
+        app.Options.Address = proxy.Urls.Single();
+        var call = app.Jobs.EnqueueAsync(new JobType<int>("t"), 0);
+        await Check.Fails("OUTCOME_UNKNOWN", call);
+        var error = (FanfoldException)call.Exception!.InnerException!;
+        Check.Equal([error.JobKey, error.JobKey], keys);
+        Check.Equal(true, error.Message.EndsWith($"key: \"{error.JobKey}\"", StringComparison.Ordinal));
+        await Check.Fails("HTTP", app.Jobs.EnqueueAsync(new JobType<int>("t"), 0));
+    }
+
     public static async Task EveryOverlapPolicyReachesTheSchedule(App app)
     {
         List<string?> stored = [];

@@ -39,6 +39,9 @@ def submit_all(
             if isinstance(e, OutcomeUnknown) or not isinstance(e, Error):
                 unknown.update({len(results) + i: job["id"] for i, job in enumerate(some)})
             raise
+        for i, result in enumerate(answered):
+            if "error" in result and result["error"].get("code") == OutcomeUnknown.code:
+                unknown[len(results) + i] = some[i]["id"]
         results.extend(answered)
         for result in answered:
             if "error" in result:
@@ -66,7 +69,8 @@ def _annotate(error: BaseException, progress: BulkProgress) -> None:
         error.bulk = progress  # type: ignore[attr-defined]
     if isinstance(error, Error):
         maybe = f" and {len(progress.unknown)} more may exist" if progress.unknown else ""
+        advice = "; submit those that may exist again with their id=" if progress.unknown else ""
         error.args = (
             f"value {progress.failed}: {error}; {len(progress.created)} jobs were created{maybe}, "
-            "as listed in this error's bulk attribute",
+            f"as listed in this error's bulk attribute{advice}",
         )

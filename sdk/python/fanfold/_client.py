@@ -16,7 +16,7 @@ from ._batches import Batches
 from ._bulk import rejection, submit_all
 from ._certs import target
 from ._dead import DeadLetters
-from ._errors import Error, Invalid, refusal
+from ._errors import Error, Invalid, OutcomeUnknown, name_job, refusal
 from ._graph import Workflow
 from ._job import Job, JobStatus, status_of
 from ._namespace import in_namespace
@@ -284,9 +284,14 @@ class Client:
     def _submit(
         self, graph: Graph, doc: Any, options: Mapping[str, Any], decode: Decoder | None
     ) -> Job[Any]:
-        (result,) = self._send([self._job(graph, doc, options)[0]])
-        if "error" in result:
-            raise rejection(result)
+        job, _ = self._job(graph, doc, options)
+        try:
+            (result,) = self._send([job])
+            if "error" in result:
+                raise rejection(result)
+        except OutcomeUnknown as e:
+            name_job(e, job)
+            raise
         return Job(self, result["id"], result.get("existing", False), decode)
 
     def _job(

@@ -108,6 +108,7 @@ class OutcomeUnknown(Unavailable):
     """The change may or may not have happened. Repeating it with the same id or key is safe."""
 
     code = "OUTCOME_UNKNOWN"
+    job_id: str | None = None  # of a single submission; submit_many has bulk.unknown
 
 
 class WaitOver(Error, TimeoutError):
@@ -212,6 +213,14 @@ def after_unknown(method: str, error: Error) -> OutcomeUnknown:
     unknown = kind(message, retry_after=error.retry_after)
     unknown._subcode = error._subcode
     return unknown
+
+
+def name_job(error: OutcomeUnknown, job: dict[str, Any]) -> None:
+    """Adds to the error of a submission which job may exist, and how to repeat it."""
+    error.job_id = job["id"]
+    option = "the same key" if job.get("key") else f"id={job['id']!r}"
+    advice = f"to avoid a second job, submit it again with {option}"
+    error.args = (f"{error}; job {job['id']} may exist: {advice}",)
 
 
 def refusal(code: str, message: str, retry_after: float = 0.0, subcode: str = "") -> Error:

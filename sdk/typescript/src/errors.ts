@@ -5,6 +5,8 @@ export class FanfoldError extends Error {
   override name = "FanfoldError";
   /** With OVERLOADED and OVER_BUDGET: the milliseconds after which to try again. */
   retryAfter = 0;
+  /** With OUTCOME_UNKNOWN from `add`: the `id` with which to repeat the call. */
+  declare jobId?: string;
   /** @internal With NOT_LEADER: the leader's address. */
   leader = "";
 
@@ -60,7 +62,8 @@ export class BulkError extends FanfoldError {
     /** The jobs that may exist. It is safe to add them again with these IDs. */
     readonly unknown: ReadonlyMap<number, string>,
   ) {
-    const maybe = unknown.size > 0 ? `, and ${unknown.size} more may exist` : "";
+    const advice = "add those again with their IDs from this error's `unknown`";
+    const maybe = unknown.size > 0 ? `, and ${unknown.size} more may exist: ${advice}` : "";
     super(cause.code, `${cause.message}; ${created.size} jobs were created${maybe}`, { cause });
     this.retryAfter = cause.retryAfter;
   }

@@ -12,7 +12,7 @@ import type { Api } from "./wire/api";
 import { upload } from "./wire/blobs";
 import { asFanfoldError } from "./wire/connect";
 import { type Job as JobMessage, SetScheduleRequest } from "./wire/messages";
-import { maxBatch, type Outcome } from "./wire/submitter";
+import { maxBatch, type Outcome, type Sequence } from "./wire/submitter";
 import type { Context } from "./worker/context";
 
 export type Handler<In, Out> = (input: In, context: Context) => Out | PromiseLike<Out>;
@@ -66,13 +66,13 @@ export abstract class Submittable<In, Out, More> {
   async add(input: In, options?: AddOptions & More): Promise<Job<Out>> {
     const job = this.#prepare(input, this.#template(options), "the input");
     const outcome = await this.#submit(job);
-    if (outcome instanceof FanfoldError) throw explained(outcome, job);
+    if (outcome instanceof FanfoldError) throw withJobId(explained(outcome, job), job);
     return this.#job(job, outcome);
   }
 
   /**
    * Creates a job for each input. All inputs and options are checked first. An error after that is
-   * a BulkError, which lists the jobs that were created.
+   * a BulkError, which lists the jobs that were created. Jobs that share a unique key keep their order.
    */
   async addBulk(
     inputs: Iterable<In>,
@@ -88,8 +88,9 @@ export abstract class Submittable<In, Out, More> {
     const outcomes: Outcome[] = [];
     while (outcomes.length < all.length) {
       const pending: Promise<Outcome>[] = [];
+      const sequences = new Map<string, Sequence>();
       for (const job of all.slice(outcomes.length, outcomes.length + maxBatch)) {
-        pending.push(this.#submit(job));
+        pending.push(this.#submit(job, sequenceOf(job, sequences)));
         if (!job.message.input) break; // one upload at a time, which also keeps the order
       }
       const some = await Promise.all(pending);
@@ -150,13 +151,13 @@ export abstract class Submittable<In, Out, More> {
     return { message, input, ownId: template.id === undefined };
   }
 
-  #submit({ message, input }: Prepared): Promise<Outcome> {
+  #submit({ message, input }: Prepared, sequence?: Sequence): Promise<Outcome> {
     const api = this.#api;
     const shared = message.options?.unique?.sharedScope;
-    if (message.input && !shared) return api.submitter.submit(message);
+    if (message.input && !shared) return api.submitter.submit(message, sequence);
     return Promise.resolve(shared && api.requireVersion(6, "sharedScope"))
       .then(() => message.input ?? upload(api.nodes, input, false, api.deadline))
-      .then((value) => api.submitter.submit({ ...message, input: value }), asFanfoldError);
+      .then((value) => api.submitter.submit({ ...message, input: value }, sequence), asFanfoldError);
   }
 
   #job({ message, ownId }: Prepared, { id, existing }: { id: string; existing: boolean }): Job<Out> {
@@ -169,6 +170,23 @@ export abstract class Submittable<In, Out, More> {
 function explained(error: FanfoldError, { message, input, ownId }: Prepared): FanfoldError {
   if (error.code !== "CONFLICT" || (ownId && !message.key) || !input.includes("{")) return error;
   return new FanfoldError(error.code, `${error.message} (inputs are compared as JSON text, so the order of properties counts)`);
+}
+
+/** Adds to an unknown outcome which job may exist, and how to repeat the call. */
+function withJobId(error: FanfoldError, { message: { id, key } }: Prepared): FanfoldError {
+  if (error.code !== "OUTCOME_UNKNOWN") return error;
+  const advice = `to avoid a second job, add it again with ${key ? "the same key" : `{ id: "${id!}" }`}`;
+  const message = `${error.message}; job ${id!} may exist: ${advice}`;
+  const named = new FanfoldError(error.code, message, { cause: error.cause });
+  named.jobId = id!;
+  return named;
+}
+
+function sequenceOf({ message }: Prepared, sequences: Map<string, Sequence>): Sequence | undefined {
+  const key = message.options?.unique?.key;
+  if (!key) return undefined;
+  if (!sequences.has(key)) sequences.set(key, {});
+  return sequences.get(key);
 }
 
 function bulkError(cause: FanfoldError, jobs: Prepared[], outcomes: Outcome[]): BulkError {

@@ -144,6 +144,34 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual([...error.unknown.values()], stored.map(({ id }) => id).sort());
   });
 
+  test("says how to repeat a job whose outcome is unknown", async (t) => {
+    const relay = await startRelay(node.address);
+    let tries = 0;
+    relay.onRequest = (connection) => {
+      if (connection.method !== "SubmitJobs") return;
+      connection.loseResponse = ++tries === 1;
+      if (tries === 2) connection.respond("404 Not Found");
+    };
+    const { ff, ask } = node.client(t, { address: relay.address });
+    const error = await ff.task("t").add(1).catch((error) => error);
+    assert.ok(error.message.endsWith(`add it again with { id: "${error.jobId}" }`), error.message);
+    await ff.task("t").add(1, { id: error.jobId });
+    assert.deepEqual((await ask("ListJobs")).jobs.map(({ id }) => id), [error.jobId]);
+  });
+
+  test("lets no job of a key overtake one that has failed", async (t) => {
+    const relay = await startRelay(node.address);
+    let tries = 0;
+    relay.onRequest = (connection) => {
+      if (connection.method === "SubmitJobs" && ++tries === 1) connection.respond("404 Not Found");
+    };
+    const { ff } = node.client(t, { address: relay.address });
+    const inputs = range(7).map(() => "x".repeat(200_000)); // two requests
+    const options = (_, i) => ({ unique: { key: i < 6 ? "a" : "b", onConflict: "wait" } });
+    const error = await ff.task("t").addBulk(inputs, options).catch((error) => error);
+    assert.deepEqual([...error.created.keys()], [6]);
+  });
+
   test("keeps an unknown outcome when a later try is rejected", async (t) => {
     const relay = await startRelay(node.address);
     const tried = new Set();

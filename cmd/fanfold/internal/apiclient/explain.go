@@ -140,7 +140,7 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "UNAUTHENTICATED", "FORBIDDEN":
 		return exit.With(exit.Denied, "", err) // the message names the missing credentials
 	case "OUTCOME_UNKNOWN":
-		return exit.With(exit.Unavailable, "it is safe to run the same command again", err)
+		return exit.With(exit.Unavailable, "check whether the command has taken effect before you repeat it", err)
 	}
 	return exit.With(exit.Failure, "", err)
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/inputkey"
 	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // submitFlags are the flags of `fanfold submit`.
@@ -160,17 +159,9 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if job.Input, err = upload(ctx, a, client, job.Namespace, input); err != nil {
 		return err
 	}
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs,
-		&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
+	result, err := client.Submit(ctx, job)
 	if err != nil {
 		return err
-	}
-	if len(answer.GetResults()) != 1 {
-		return fmt.Errorf("the cluster returned %d results for one job", len(answer.GetResults()))
-	}
-	result := answer.GetResults()[0]
-	if result.GetError() != nil {
-		return apiclient.Refused(result.GetError())
 	}
 	if result.GetExisting() && result.GetId() != f.id && f.job.request == "" {
 		fmt.Fprintf(a.Err, "note: job %s already has this key; no new job was created\n", result.GetId())

@@ -21,6 +21,7 @@ from fanfold import (
     QueueDraining,
     TooLarge,
 )
+from fanfold._bulk import submit_all
 
 LOST = None  # the node gets the request, and the client no response
 
@@ -94,3 +95,31 @@ def test_a_read_has_no_outcome(fanfold_node):
     with proxied(fanfold_node, "", LOST, 404) as client, pytest.raises(Error) as e:
         client.get("missing")
     assert (type(e.value), e.value.code) == (Error, "HTTP")
+
+
+@pytest.mark.parametrize("key", [None, "k"])
+def test_the_error_says_how_to_repeat_a_submission(fanfold_node, fanfold_client, key):
+    with (
+        proxied(fanfold_node, fanfold_client.namespace, LOST, 404) as client,
+        pytest.raises(OutcomeUnknown) as e,
+    ):
+        client.submit("t", 1, key=key)
+    job_id = e.value.job_id
+    assert f"job {job_id} may exist" in str(e.value)
+    assert str(e.value).endswith("the same key" if key else f"id={job_id!r}")
+    fanfold_client.submit("t", 1, **({"key": key} if key else {"id": job_id}))
+    assert [job.id for job in fanfold_client.jobs()] == [job_id]
+
+
+@pytest.mark.parametrize("code", ["OVERLOADED", "OUTCOME_UNKNOWN"])
+def test_no_request_overtakes_a_failed_job(code):
+    sent = []
+
+    def send(jobs):
+        sent.extend(job["id"] for job in jobs)
+        return [{"error": {"code": code}} if job["id"] == 1999 else job for job in jobs]
+
+    with pytest.raises(Error) as e:
+        submit_all((({"id": i}, 1) for i in range(2500)), send)
+    assert sent == list(range(2000))
+    assert e.value.bulk.unknown == ({1999: 1999} if code == "OUTCOME_UNKNOWN" else {})

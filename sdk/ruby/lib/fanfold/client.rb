@@ -27,7 +27,7 @@ module Fanfold
     def submit(task, input = nil, **options) = submit_all([[task, input, options]]).first
 
     # Submits a list of [task, input, options], and returns the IDs. It is not atomic, so it also
-    # yields the position and ID of each job that is stored.
+    # yields the position and ID of each job that is stored. Jobs that share a unique key keep their order.
     def submit_all(list)
       jobs = list.map { |task, input, options| Messages.job(task, **options.to_h).update(input: value(input)) }
       batches(jobs).each_with_object([]) do |batch, ids|
@@ -36,8 +36,10 @@ module Fanfold
           yield ids.size, result["id"] if block_given? && !result["error"]
           ids << result["id"]
         end
-        error = results.filter_map { |result| error_of(result) }.first
-        raise error if error
+        errors = results.map { |result| error_of(result) }
+        unknown = errors.index { |error| error&.code == "OUTCOME_UNKNOWN" }
+        raise unknown_outcome(errors[unknown], batch[unknown], jobs) if unknown
+        raise errors.compact.first if errors.any?
       end
     end
 
@@ -97,18 +99,31 @@ module Fanfold
 
     # Returns a result for each job. Only those that have failed temporarily are sent again.
     def send_jobs(jobs)
-      results = {}
+      results = {}.compare_by_identity
+      unknown = false
       @connection.retrying(@timeout) do
-        left = jobs.reject { |job| results.key?(job[:id]) }
+        left = jobs.reject { |job| results.key?(job) }
         answers = post("SubmitJobs", jobs: left).fetch("results")
-        left.zip(answers) { |job, result| results[job[:id]] = result unless error_of(result)&.transient? }
+        left.zip(answers) { |job, result| results[job] = result unless error_of(result)&.transient? }
         # A note says why no worker can run a job yet.
         answers.each { |result| result["notes"]&.each { |note| Warnings.once(note) } }
         raise answers.filter_map { |result| error_of(result) }.find(&:transient?) if results.size < jobs.size
+      rescue Error => e
+        unknown ||= e.code == "OUTCOME_UNKNOWN"
+        raise
       end
-      jobs.map { |job| results[job[:id]] }
+      jobs.map { |job| results[job] }
     rescue Error => e
-      jobs.map { |job| results[job[:id]] || { "error" => { "code" => e.code, "message" => e.message } } }
+      code = unknown ? "OUTCOME_UNKNOWN" : e.code # a rejected request says nothing about an earlier try
+      jobs.map { |job| results[job] || { "error" => { "code" => code, "message" => e.message } } }
+    end
+
+    def unknown_outcome(error, job, jobs)
+      option = job[:key] ? "the same key" : "id: #{job[:id].inspect}"
+      advice = "to avoid a second job, submit it again with #{option}"
+      advice += ", and the others with their IDs from this error's job_ids" if jobs.size > 1
+      message = "#{error.message}; job #{job[:id]} may exist: #{advice}"
+      Error.new(error.code, message, job_ids: jobs.map { |one| one[:id] })
     end
 
     def error_of(result) = result["error"] && Error.new(*result["error"].values_at("code", "message"))

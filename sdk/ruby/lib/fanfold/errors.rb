@@ -9,13 +9,16 @@ module Fanfold
     attr_reader :code, :type, :details
     # The HTTP status with which the request was rejected, or nil.
     attr_reader :status
+    # With OUTCOME_UNKNOWN from a submission: the id with which to repeat each job, in their order.
+    attr_reader :job_ids
 
-    def initialize(code, message, type: nil, details: nil, status: nil)
+    def initialize(code, message, type: nil, details: nil, status: nil, job_ids: nil)
       super(message)
       @code = code
       @type = type
       @details = details
       @status = status
+      @job_ids = job_ids
     end
 
     def transient? = TRANSIENT.include?(code)

@@ -25,11 +25,11 @@ module Fanfold
         number.to_s(32).rjust(26, "0").tr("a-v", "A-HJKMNP-TV-Z")
       end
 
-      def job(task, key: nil, delay: nil, unique: nil, **rest)
+      def job(task, id: nil, key: nil, delay: nil, unique: nil, **rest)
         fields = template(task, **rest)
         unique = { key: unique.to_s } unless unique.nil? || unique.is_a?(Hash)
         fields[:options].update({ startInMs: millis(delay), unique: }.compact)
-        fields.update({ id: new_id, key: }.compact)
+        fields.update({ id: id || new_id, key: }.compact)
       end
 
       # The fields that a job and a schedule have in common.

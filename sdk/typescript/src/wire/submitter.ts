@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises"; // a test's fake timers replace the global
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
-import { asFanfoldError, errorOf, isTransient } from "./connect";
+import { asFanfoldError, errorOf, isTransient, isVerdict } from "./connect";
 import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
 import { maxRequest, type Nodes, tryTimeout } from "./nodes";
 import type { Notes } from "./notes";
@@ -12,12 +12,18 @@ export const maxBatch = 1000;
 
 export type Outcome = { id: string; existing: boolean } | FanfoldError;
 
+/** The jobs of one call that share a unique key. None may overtake one that its caller may add again. */
+export interface Sequence {
+  stoppedBy?: FanfoldError;
+}
+
 interface Pending {
   /** The job as a whole request. Concatenated protobuf messages are one message. */
   data: Buffer;
   deadline: number;
   /** A try may have created the job. */
   unknown: boolean;
+  sequence: Sequence | undefined;
   settle(outcome: Outcome): void;
 }
 
@@ -30,9 +36,11 @@ export class Submitter {
   constructor(readonly nodes: Nodes, readonly timeout: number, readonly notes: Notes) {}
 
   /** The job must have an ID, which makes repeats safe. */
-  submit(job: Job): Promise<Outcome> {
-    return new Promise((settle) => {
-      this.#queue.push({ data: SubmitJobsRequest.encode({ jobs: [job] }), deadline: now() + this.timeout, unknown: false, settle });
+  submit(job: Job, sequence?: Sequence): Promise<Outcome> {
+    return new Promise((resolve) => {
+      const data = SubmitJobsRequest.encode({ jobs: [job] });
+      const settle = sequence ? stopping(sequence, resolve) : resolve;
+      this.#queue.push({ data, deadline: now() + this.timeout, unknown: false, sequence, settle });
       this.#sending ??= this.#sendAll();
     });
   }
@@ -46,8 +54,10 @@ export class Submitter {
     for (let tries = 0; ; ) {
       await nextTurn(); // callers whose results arrived together submit again together
       if (this.#queue.length === 0) break;
+      const batch = this.#withoutStopped(this.#take());
+      if (batch.length === 0) continue;
       const node = this.nodes.pick();
-      const error = await this.#send(node, this.#take(), tries);
+      const error = await this.#send(node, batch, tries);
       if (!error) {
         tries = 0;
         continue;
@@ -65,6 +75,15 @@ export class Submitter {
     let count = 1;
     for (let size = this.#queue[0]!.data.length; count < limit && (size += this.#queue[count]!.data.length) <= maxRequest; ) count++;
     return this.#queue.splice(0, count);
+  }
+
+  /** Fails the jobs whose sequence has stopped, and returns the others. */
+  #withoutStopped(batch: Pending[]): Pending[] {
+    return batch.filter((pending) => {
+      const error = pending.sequence?.stoppedBy;
+      if (error) pending.settle(this.nodes.givenUp(error, pending.unknown));
+      return !error;
+    });
   }
 
   /** Makes one try. If it fails temporarily for some jobs, it requeues them and returns the error. */
@@ -99,4 +118,12 @@ export class Submitter {
     if (error) this.#queue = left.concat(this.#queue);
     return error;
   }
+}
+
+/** Wraps `settle`, so that a temporary failure also stops the sequence. */
+function stopping(sequence: Sequence, settle: (outcome: Outcome) => void): (outcome: Outcome) => void {
+  return (outcome) => {
+    if (outcome instanceof FanfoldError && !isVerdict(outcome.code)) sequence.stoppedBy ??= outcome;
+    settle(outcome);
+  };
 }
