@@ -46,7 +46,8 @@ func work(ctx context.Context, client *sdk.Client, handler sdk.Func[int, struct{
 // load submits the orders 0, 1, 2 and so on.
 func load(ctx context.Context, client *sdk.Client) error {
 	for order := 0; ctx.Err() == nil; order++ {
-		if _, err := charge.Submit(context.WithoutCancel(ctx), client, order); err != nil {
+		key := sdk.JobKey(fmt.Sprint("charge/", order))
+		if _, err := charge.Submit(context.WithoutCancel(ctx), client, order, key); err != nil {
 			return err
 		}
 		time.Sleep(10 * time.Millisecond)

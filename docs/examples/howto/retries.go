@@ -2,6 +2,7 @@ package howto
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -13,7 +14,7 @@ var Charge = sdk.NewTask("charge", func(_ context.Context, order int) (string, e
 })
 
 func charge(ctx context.Context, client *sdk.Client, order int) (string, error) {
-	job, err := Charge.Submit(ctx, client, order)
+	job, err := Charge.Submit(ctx, client, order, sdk.JobKey(fmt.Sprint("charge/", order)))
 	if err != nil {
 		return "", err
 	}

@@ -164,6 +164,10 @@ func useEverything(authors, editors *replica) {
 func TestService_Alone(t *testing.T) {
 	alone := newSite(t).startReplica()
 	useEverything(alone, alone)
+	first := alone.submit("Echo", "Twice")
+	if alone.submit("Echo", "Twice") != first || alone.submit("Echo", "Edited") == first {
+		t.Error("want one job for each distinct article")
+	}
 	alone.wantText(alone.follow("ann", "junk"), "404")
 	alone.wantText(alone.request("ann", "/articles", url.Values{"title": {"a\tb"}}), "needs a title")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/subtle"
 	"embed"
 	"errors"
@@ -68,10 +69,11 @@ func submit(client *sdk.Client) http.HandlerFunc {
 			http.Error(w, "An article needs a title of one short line, and may have 1 MB.", http.StatusBadRequest)
 			return
 		}
-		job, err := Review.Submit(r.Context(), client, article)
+		key := fmt.Sprintf("article/%x", sha256.Sum256(fmt.Appendf(nil, "%q", article)))
+		job, err := Review.Submit(r.Context(), client, article, sdk.JobKey(key))
 		if err != nil {
 			log.Print(err)
-			http.Error(w, "The article may not have been submitted.", http.StatusServiceUnavailable)
+			http.Error(w, "The article may not have been submitted. Please send it again.", http.StatusServiceUnavailable)
 			return
 		}
 		http.Redirect(w, r, "/?article="+job.ID(), http.StatusSeeOther)
