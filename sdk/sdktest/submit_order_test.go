@@ -42,7 +42,8 @@ func TestSubmitBatch_AKeysJobsRunInOrderThroughRetries(t *testing.T) {
 		client := c.NewClient("lossy")
 		inputs := strings.Split("abcdefghijkl", "")
 		wait := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait})
-		signal := sdk.WithSignal(sdk.NewSignal[int]("s"), 1)
+		added := sdk.NewSignal[int]("added")
+		signal := sdk.WithSignal(added, 1)
 		existing := sdk.Unique(sdk.UniqueConfig{Key: "k"})
 		replace := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Replace})
 		for _, test := range []struct {
@@ -57,7 +58,12 @@ func TestSubmitBatch_AKeysJobsRunInOrderThroughRetries(t *testing.T) {
 			{name: "latest", opts: []sdk.SubmitOption{sdk.KeepLatest("k")}, want: []string{"l"}},
 		} {
 			ran := make(chan string, 2*len(inputs))
-			book := durable.Define(test.name, func(_ context.Context, in string) (int, error) {
+			book := durable.Define(test.name, func(ctx context.Context, in string) (int, error) {
+				if test.name == "signal" {
+					for range inputs { // a duplicate would be left over, and start another job
+						_, _ = durable.Receive(ctx, added, 0)
+					}
+				}
 				ran <- in
 				return 0, nil
 			})
