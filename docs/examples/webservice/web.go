@@ -73,7 +73,7 @@ func submit(client *sdk.Client) http.HandlerFunc {
 		job, err := Review.Submit(r.Context(), client, article, sdk.JobKey(key))
 		if err != nil {
 			log.Print(err)
-			http.Error(w, "The article may not have been submitted. Please send it again.", http.StatusServiceUnavailable)
+			http.Error(w, "The article may not have been submitted. Send it again.", http.StatusServiceUnavailable)
 			return
 		}
 		http.Redirect(w, r, "/?article="+job.ID(), http.StatusSeeOther)
