@@ -86,7 +86,8 @@ func (x *explainer) cancelAdvice(h *job.Journal) string {
 func (v View) replayAdvice(j *job.Job, n uint64) string {
 	ref := j.FailedAt
 	e := job.ReadEntry(v.Disk, ref, n)
-	note := fmt.Sprintf("a plain retry only replays the recorded error of %s %s", e.Kind, entryLabel(e.Name, e.Occurrence))
+	note := fmt.Sprintf("a plain retry only replays the recorded error of %s %s",
+		e.Kind, entryLabel(e.Name, e.Occurrence))
 	if harm := v.rewindHarm(j, ref.Step, n); harm != "" {
 		return note + ". A rewind is not advised: it " + harm +
 			". Deploy compatible code that recovers from the error, or finish the work by hand"

@@ -62,10 +62,10 @@ func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
 		},
 		"compensation": {
 			removed: func(ctx context.Context) {
-				durable.Compensate(ctx, "charge", nap, 1)
+				durable.Compensate(ctx, "charge", double, 1)
 				_, _ = durable.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil })
 			},
-			harm: []string{"drops", "compensation nap (entry 3)"},
+			harm: []string{"drops", "compensation double#2 (entry 3)"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,9 +88,11 @@ func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
 				w.send(job.ID(), 7)
 				time.Sleep(time.Second)
 				if e, _ := w.Client().Explain(w.ctx, job.ID()); c.harm != nil {
-					w.wantMention("the advice", e, "Deploy compatible code", "cancel the job", "none for call double (entry 1)")
+					w.wantMention("the advice", e,
+						"Deploy compatible code", "cancel the job", "none for call double (entry 1)")
 				}
-				plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID(), RetryFrom: "2"})
+				plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun,
+					&apiv1.PreviewRerunRequest{Id: job.ID(), RetryFrom: "2"})
 				w.wantMention("the list of signals", plan.Signals, "proceed")
 				w.wantAdvice(job.ID(), "2", c.harm...)
 				wantResult(w, job, 7)
@@ -102,7 +104,9 @@ func TestAdvice_OffersAHeldJobOnlyASafeRewind(t *testing.T) {
 func TestAdvice_CountsTheCallsOfACallerThatIsRewoundToo(t *testing.T) {
 	inWorld(t, func(w *world) {
 		child := durable.Define("child", func(ctx context.Context, _ int) (int, error) {
-			_, err := durable.Step(ctx, "ship", func(context.Context) (int, error) { return 0, sdk.Permanent(errDeclined) })
+			_, err := durable.Step(ctx, "ship", func(context.Context) (int, error) {
+				return 0, sdk.Permanent(errDeclined)
+			})
 			w.step(ctx, "alert")
 			return 0, err
 		})
