@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -97,7 +98,7 @@ type effectsWalk struct {
 	nested  bool // a step that runs again is a function or has child jobs
 
 	repeats, drops, loops, signals namedList
-	keyWarning                     string
+	keyWarnings                    []string
 }
 
 // walkRetry examines a retry, whether or not it would be accepted now. cut may be nil.
@@ -127,9 +128,7 @@ func (w *effectsWalk) effects() RetryEffects {
 	default:
 		e.Warnings = []string{"this retry " + harm}
 	}
-	if w.keyWarning != "" {
-		e.Warnings = append(e.Warnings, w.keyWarning)
-	}
+	e.Warnings = append(e.Warnings, w.keyWarnings...)
 	return e
 }
 
@@ -165,12 +164,14 @@ func (w *effectsWalk) retry(j *job.Job) {
 		return
 	}
 	w.visited[j.ID] = true
-	if other, taken := submit.KeyTakenBy(w.v.Disk, j); taken {
-		w.keyWarning = fmt.Sprintf("job %s runs without its idempotency key %q, which job %s has now: "+
-			"check that they do not do the same work", j.ID, j.Key, other)
-	}
+	w.keyWarnings = append(w.keyWarnings, w.v.keyWarnings(j)...)
 	g := j.Plan.Graph
-	for n, action := range g.Rerun(w.family.History(j)) {
+	actions := g.Rerun(w.family.History(j))
+	w.repeatsUncertain(j, func(step string) bool {
+		i, ok := g.Lookup(step)
+		return ok && actions[i].Runs() && actions[i] != dag.RerunResume
+	})
+	for n, action := range actions {
 		i := uint32(n)
 		switch s := &g.Steps[i]; {
 		case !action.Runs():
@@ -182,6 +183,26 @@ func (w *effectsWalk) retry(j *job.Job) {
 			w.children(j, i, action)
 		case s.Kind == dag.StepSignal && action != dag.RerunResume && signals.Returns(w.v.Disk, j, i):
 			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (step %s%s)", s.Task, s.Name, w.of(j)))
+		}
+	}
+}
+
+// keyWarnings has a warning if another job has taken the idempotency key of j.
+func (v View) keyWarnings(j *job.Job) []string {
+	other, taken := submit.KeyTakenBy(v.Disk, j)
+	if !taken {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %s runs without its idempotency key %q, which job %s has now: "+
+		"check that they do not do the same work", j.ID, j.Key, other)}
+}
+
+// repeatsUncertain notes the job's own tasks that are listed as not compensated, and get a new key.
+func (w *effectsWalk) repeatsUncertain(j *job.Job, getsNewKey func(step string) bool) {
+	for _, task := range uncertain.List(w.v.Disk, j, j.Plan.Graph) {
+		w.left--
+		if task.Job == j.ID && getsNewKey(task.Step) {
+			w.repeats.add(maxEffectsNamed, "step "+task.Step+w.of(j)+" (not compensated, may have had an effect)")
 		}
 	}
 }
@@ -228,6 +249,7 @@ func (w *effectsWalk) replaceChildren(j *job.Job, i uint32) {
 
 // replace examines a child in whose place a new job starts from the beginning.
 func (w *effectsWalk) replace(c *job.Job) {
+	w.repeatsUncertain(c, func(string) bool { return true })
 	w.restartsLoop(c, job.ReadRunInfo(w.v.Disk, c.ID).Number)
 	for i := range uint32(len(c.Steps)) {
 		s := c.Plan.Steps[i].Step
@@ -249,6 +271,7 @@ func (w *effectsWalk) restartsLoop(j *job.Job, earlierRuns uint64) {
 // eachChild calls f for the links of a step to its children. c is nil if the child was deleted.
 func (w *effectsWalk) eachChild(j *job.Job, i uint32, f func(at record.TaskRef, link []byte, c *job.Job)) {
 	sp := &j.Plan.Steps[i]
+	allCertain := len(uncertain.List(w.v.Disk, j, j.Plan.Graph)) == 0
 	prefix := record.KeyChild(j.Ref(i))
 	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, link []byte) bool {
 		at := record.ParseChild(k)
@@ -258,7 +281,8 @@ func (w *effectsWalk) eachChild(j *job.Job, i uint32, f func(at record.TaskRef, 
 		}
 		f(at, link, c)
 		// The children of a list share their graph, so one with nothing to report stands for all.
-		alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached
+		// Only their uncertain tasks differ, and the parent lists those.
+		alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached && allCertain
 		return !alike || c == nil || !onlyTasks(c.Plan.Graph)
 	})
 }

@@ -62,3 +62,23 @@ func TestRetry_ReportsTheLoopsThatRestartAndTheSignalsThatReturn(t *testing.T) {
 		d.wantRunning("do1")
 	}
 }
+
+func TestRetry_ReportsAnUncompensatedTaskThatGetsANewKey(t *testing.T) {
+	for _, undo := range []*dag.Undo{nil, {Task: "undo"}} {
+		d := newDriver(t, meta.Version)
+		d.do(fsmtest.Submit("a", fsmtest.Build(t, "order", func(b *dag.Builder) {
+			done := b.Task("do", dag.Step{Task: "do", Input: dag.Input(), Undo: undo})
+			b.Output(b.Task("ship", dag.Step{Task: "ship", Input: done, Undo: &dag.Undo{Task: "undo"}}))
+		}), `1`))
+		d.finish("do1")
+		d.do(fsmtest.Failure(d.take("ship1"), "connection reset", false))
+		d.wait(hour)
+		d.fail("ship1")
+		if undo != nil {
+			d.finish("undo")
+		}
+		if got := fmt.Sprint(d.retryEffects().Warnings); strings.Contains(got, "step ship") != (undo != nil) {
+			t.Errorf("with the compensation %v before it, the warnings are %s", undo, got)
+		}
+	}
+}
