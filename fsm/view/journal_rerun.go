@@ -121,6 +121,9 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 		return ""
 	}
 	kept := h.FirstUndoable(v.Disk, ref) - 1
+	if kept > 0 && job.ReadEntry(v.Disk, ref, kept).Err.GetType() == job.ErrorQuestionClosed {
+		return "" // the retry asks again, although the step that could not send the question stays
+	}
 	retries := kept < h.Count || len(h.Running) > 0 || h.Failing != nil
 	var lastFailed uint64
 	descended := false
@@ -134,6 +137,7 @@ func (v View) retryNote(j *job.Job, g *dag.Graph) string {
 		}
 		switch {
 		case e.Err == nil:
+		case e.Kind == job.EntryQuestion, e.Err.Type == job.ErrorWithdrawn: // the function does not get these
 		case n == kept && e.RetriedIfLast(), e.Kind == job.EntryCall && !e.Copied && (e.HandledBy == 0 || e.HandledBy > kept):
 			retries = true
 		case strings.Contains(message, e.Err.Message):
@@ -185,7 +189,7 @@ func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut
 	}
 	for n, size := uint64(1), uint64(0); n < cut.Entry; n++ {
 		e := job.ReadEntry(v.Disk, ref, n)
-		if !e.Finished() && e.Kind != job.EntryTimer {
+		if !e.Finished() && e.Kind != job.EntryTimer && e.Kind != job.EntryQuestion {
 			return nil, refusal.New(refusal.CodeConflict, "entry %d (%s) has not finished: fork from that entry or an earlier one", n, e.Describe())
 		}
 		if size += e.Size(); size > job.MaxCopiedBytes {
