@@ -14,5 +14,8 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 	}
 	g := v.StoredGraph(j.Graph)
 	warnings = append(warnings, v.answerWarnings(j, g)...)
+	if !j.State.Ended() { // a redrive has nobody else to tell
+		warnings = append(warnings, v.keyWarnings(j)...)
+	}
 	return warnings, nil
 }

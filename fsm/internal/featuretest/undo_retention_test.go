@@ -228,6 +228,11 @@ func TestRetry_TakesItsExpiredKeyAgain(t *testing.T) {
 		t.Errorf("the warnings do not name the job that has the key: %s", got)
 	}
 	d.do(fsmtest.Retry(jobA))
+	v := d.M.View()
+	defer v.Close()
+	if got, err := v.Warnings(jobA); err != nil || len(got) != 1 {
+		t.Errorf("the retried job has the warnings %q: %v", got, err)
+	}
 	d.finish("do1")
 	d.Existing(keyed("c", `2`), "b")
 }

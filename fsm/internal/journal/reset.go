@@ -178,28 +178,10 @@ func (f function) reopen(h *job.Journal) {
 
 // uncompensated returns how many entries come before the first one whose effect was compensated.
 func (f function) uncompensated(h *job.Journal) (keep uint64) {
-	keep = h.Count
-	for n, left := h.Count, h.Undoable; n > 0 && left > 0; n-- {
-		e := f.entry(n)
-		if e.Undoable && e.Finished() {
-			left--
-		}
-		switch {
-		case e.Copied:
-		case e.Kind == job.EntryCompensation && e.Undoes > 0:
-			keep = min(keep, e.Undoes-1)
-		case e.Kind == job.EntryCompensation:
-			keep = min(keep, n-1)
-		case e.Undoable && e.Finished() && e.Err == nil:
-			if c := workflow.Child(f.t.Core(), f.link(n)); c == nil || workflow.Compensated(f.t.Core(), c) {
-				keep = min(keep, n-1)
-			}
-		}
-	}
-	if h.Run > 0 {
-		return max(keep, 1) // the input
-	}
-	return keep
+	return h.Uncompensated(f.entry, func(n uint64) bool {
+		c := workflow.Child(f.t.Core(), f.link(n))
+		return c == nil || workflow.Compensated(f.t.Core(), c)
+	})
 }
 
 // reopenIfUnhandled makes entry n a running call again if it has failed and no remaining entry
