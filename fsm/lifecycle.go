@@ -160,6 +160,7 @@ func (features) JobEnded(t *kernel.Tx, j *job.Job) {
 		undo.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "parent job") {
+		manage.IndexFailedChild(t.Core(), j)
 		children.In(t).JobEnded(j) // After the others, because it lets the parent job continue.
 	}
 	if t.Since(meta.VersionKeepUnsettled) && t.Notifies(j, "queue counters") {

@@ -146,3 +146,23 @@ func TestPurge_DeletingANamespaceRemovesNeededChildren(t *testing.T) {
 		t.Errorf("%+v are left", n)
 	}
 }
+
+func TestRetention_AHandledFailureStaysHandledAfterItsParentIsDeleted(t *testing.T) {
+	for _, handled := range []bool{true, false} {
+		d := newDriver(t, meta.Version)
+		middle := parent(t, dag.StepJob, plainGraph(t), dag.Options{}, false)
+		d.do(fsmtest.Submit("a", parent(t, dag.StepJob, middle, dag.Options{Settled: handled}, false), `1`))
+		d.fail("do1")
+		child := d.jobOf["do1"]
+		for _, ancestor := range []record.JobID{jobA, d.Job(child).PartOf} {
+			d.do(fsmtest.Purge(ancestor))
+			if handled && d.Apply(fsmtest.Retry(child)).Answers[0].Refusal == nil {
+				t.Fatalf("the child runs again once job %s is deleted", ancestor)
+			}
+		}
+		if !handled {
+			d.do(fsmtest.Retry(child))
+			d.wantRunning("do1")
+		}
+	}
+}

@@ -50,6 +50,8 @@ func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
 func Purge(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
 	t.M.Hooks.JobPurged(t, j)
+	markAbandonedChildren(t, j)
+	forgetFailedChild(t, j)
 	indexPurge(t, j)
 	payload.DropBlobs(t, j)
 	if workflow.DeletableByKey(t, j) {

@@ -16,7 +16,9 @@ import (
 // or never be compensated.
 func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 	var rolledBack *job.Job
+	highest := j
 	for child, p := j, attachedParent(a, j); p != nil; child, p = p, attachedParent(a, p) {
+		highest = p
 		if r := refuseUnneeded(a, j, child, p); r != nil {
 			return r
 		}
@@ -43,7 +45,7 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 		return refusal.New(refusal.CodeConflict,
 			"job %s is part of a saga that was rolled back: retry job %s instead, or redrive with --top-level", j.ID, retryInstead(a, rolledBack))
 	}
-	return nil
+	return refuseAbandoned(a, j, highest)
 }
 
 // refuseUnneeded rejects the retry of j if p has no use for the result of child, which is j or an

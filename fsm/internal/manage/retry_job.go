@@ -71,6 +71,7 @@ func mayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 func reopen(t *txn.Tx, j *job.Job) {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.M.Hooks.EndUndone(t, j)
+	forgetFailedChild(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
 	lease.Pin(t, j)
 	submit.RetakeKey(t, j)
