@@ -96,6 +96,9 @@ type JobError struct {
 	// UndoBlocked says why a compensation that is UNDOING cannot proceed, if that is known: for
 	// example, no worker runs its task in its queue.
 	UndoBlocked string
+	// NotCompensated reports that tasks with a compensation may have had an effect and were not
+	// compensated, even if Undo is UNDONE. The job's status lists them. See [UndoUncertain].
+	NotCompensated bool
 }
 
 // Unwrap returns the error that is declared with the code in Cause or Type, for errors.Is and
@@ -124,7 +127,7 @@ func (e *JobError) Error() string {
 	switch {
 	case e.Undo == "UNDONE" && e.FinallyOnly:
 		b.WriteString("; its finally steps have run")
-	case e.Undo == "UNDONE" && e.EarlierRunsKept:
+	case e.Undo == "UNDONE" && (e.EarlierRunsKept || e.NotCompensated):
 		b.WriteString("; it was compensated in part")
 	case e.Undo == "UNDONE":
 		b.WriteString("; its steps were compensated")
@@ -136,6 +139,9 @@ func (e *JobError) Error() string {
 		b.WriteString("; a finally step cannot proceed: " + e.UndoBlocked)
 	case e.UndoBlocked != "":
 		b.WriteString("; its compensation cannot proceed: " + e.UndoBlocked)
+	}
+	if e.NotCompensated {
+		b.WriteString("; some tasks may have had an effect and were not compensated")
 	}
 	if e.EarlierRunsKept {
 		b.WriteString("; the effects of runs that had continued as new remain")

@@ -63,8 +63,8 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	if err := jobError(id, State(r.State), r.Error); err != nil {
 		var failed *JobError
 		if errors.As(err, &failed) {
-			var u *apiv1.UndoStatus
-			failed.Undo, failed.UndoBlocked, u = c.awaitUndo(ctx, id, r.Undo)
+			failed.NotCompensated = r.NotCompensated
+			u := c.awaitUndo(ctx, failed, r.Undo)
 			failed.FinallyOnly, failed.EarlierRunsKept = u.GetFinallyOnly(), u.GetKeepsEarlierRuns()
 		}
 		return nil, err
@@ -79,28 +79,34 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	return data, nil
 }
 
-// awaitUndo waits for the compensation of a job and returns its outcome, what blocks it, and its
-// last known status. One compensation job can follow another: first for the losers of a race, then
-// for the rest.
-func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) (state, blocked string, last *apiv1.UndoStatus) {
+// awaitUndo waits for the compensation of a job, adds its outcome to the job's error, and returns
+// its last known status. One compensation job can follow another: first for the losers of a race,
+// then for the rest.
+func (c *Client) awaitUndo(ctx context.Context, failed *JobError, u *apiv1.UndoStatus) *apiv1.UndoStatus {
 	for u.GetState() == "UNDOING" {
 		by, err := c.awaits.await(ctx, u.GetId())
 		if e, ok := errors.AsType[*blockedError](err); ok {
-			blocked = e.reason
+			failed.UndoBlocked = e.reason
 		}
 		if err != nil || by.Refused != nil {
 			break
 		}
 		if State(by.State) != Success {
-			return "STUCK", "", u
+			failed.Undo = "STUCK"
+			return u
 		}
-		job, err := c.Status(ctx, id)
+		job, err := c.Status(ctx, failed.Job)
+		if err == nil {
+			failed.NotCompensated = len(job.GetNotCompensated()) > 0
+		}
 		if err != nil || job.GetUndo() == nil || job.GetUndo().GetId() == u.GetId() {
-			return "UNDONE", "", cmp.Or(job.GetUndo(), u)
+			failed.Undo = "UNDONE"
+			return cmp.Or(job.GetUndo(), u)
 		}
 		u = job.GetUndo()
 	}
-	return u.GetState(), blocked, u
+	failed.Undo = u.GetState()
+	return u
 }
 
 // blockedError ends the wait for a job that is known to be unable to proceed.

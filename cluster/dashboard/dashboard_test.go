@@ -90,6 +90,7 @@ func (n *node) ListDeadGroups(context.Context, *connect.Request[apiv1.ListDeadGr
 func (n *node) one() *apiv1.JobStatus {
 	return &apiv1.JobStatus{Id: id, Workflow: evil, State: "FAILURE", Key: evil, Queue: evil, Partition: evil,
 		InputPreview: evil, Undo: &apiv1.UndoStatus{State: "STUCK", Id: id, Reason: evil}, UndoOf: id, PartOf: id,
+		Warnings: []string{evil}, NotCompensated: []*apiv1.UncompensatedTask{{Job: evil, Step: evil, Key: evil}},
 		PartStep: evil, CreatedMs: 1, FinishedMs: 2, Error: &apiv1.TaskError{Type: evil, Message: evil},
 		Steps: []*apiv1.StepStatus{
 			{Name: "plan", Kind: "task", State: "SUCCESS", Total: 1},

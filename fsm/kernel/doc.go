@@ -17,6 +17,7 @@
 //	job         the records of jobs, steps and tasks, and their encodings
 //	txn         the transaction: write buffer, caches, timers, work budget and hooks
 //	payload     inputs, results, checkpoints and blobs
+//	uncertain   tasks that may have had an effect without succeeding
 //	lease       the state changes of one task: enqueue, lease, revoke, retry
 //	workflow    the graph interpreter: starts and finishes steps, and ends jobs
 //	worker      grants, and the commands that workers send

@@ -169,7 +169,12 @@ func (x *explainer) losers() bool {
 	if u == nil || u.State != job.CompensationRunning {
 		return false
 	}
-	x.waitFor(Reason{Why: WhyWaiting, Text: "waiting for job " + u.By.String() + ", which compensates the losing branch of a race", Job: u.By})
+	what := "the losing branch of a race"
+	if u.UncertainOnly {
+		what = "tasks that the job has continued without"
+	}
+	text := "waiting for job " + u.By.String() + ", which compensates " + what
+	x.waitFor(Reason{Why: WhyWaiting, Text: text, Job: u.By})
 	return true
 }
 

@@ -152,8 +152,10 @@ func TestUncertain_FailedTaskIsCompensatedOrListed(t *testing.T) {
 		job := submit(h.world, each, []string{
 			"ok", "lose ok", "decline", "hang lose", "garble", "lose", "lose decline", "snooze decline",
 		})
-		wantFailure(h.world, job)
 		uncertain := left("garble", "lose", "lose decline", "snooze decline")
+		if failed := wantFailure(h.world, job); failed.NotCompensated != (uncertain != nil) {
+			h.Errorf("%v remain, and the error is %v", uncertain, failed)
+		}
 		h.wantLeft(job.ID(), uncertain...)
 
 		h.must(h.Client().Retry(h.ctx, job.ID())) // under new keys, so the old ones must stay listed
@@ -226,7 +228,7 @@ func TestUncertain_SuccessUnderTheSameKeyEndsTheListing(t *testing.T) {
 		})
 		h.serve(top, h.book)
 		job := submit(h.world, top, "lose lose lose ok")
-		wantFailure(h.world, job)
+		wantFailure(h.world, job, "were not compensated")
 		if status, _ := h.Client().Status(h.ctx, job.ID()); len(status.GetNotCompensated()) != 1 {
 			h.Errorf("the caller lists %v, want its call", status.GetNotCompensated())
 		}

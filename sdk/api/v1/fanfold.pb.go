@@ -358,16 +358,17 @@ func (x *AwaitJobsResponse) GetResults() []*JobResult {
 }
 
 type JobResult struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`     // SUCCESS, FAILURE, CANCELED
-	Result        []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`   // SUCCESS, unless large is set
-	Large         bool                   `protobuf:"varint,4,opt,name=large,proto3" json:"large,omitempty"`    // the result is too large to be inline: use ReadValue
-	Error         *TaskError             `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`     // FAILURE, CANCELED
-	Undo          *UndoStatus            `protobuf:"bytes,70,opt,name=undo,proto3" json:"undo,omitempty"`      // FAILURE, CANCELED: the compensation, if there is one
-	Refused       *ErrorInfo             `protobuf:"bytes,6,opt,name=refused,proto3" json:"refused,omitempty"` // the id is unknown
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Id             string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	State          string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                           // SUCCESS, FAILURE, CANCELED
+	Result         []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`                                         // SUCCESS, unless large is set
+	Large          bool                   `protobuf:"varint,4,opt,name=large,proto3" json:"large,omitempty"`                                          // the result is too large to be inline: use ReadValue
+	Error          *TaskError             `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`                                           // FAILURE, CANCELED
+	Undo           *UndoStatus            `protobuf:"bytes,70,opt,name=undo,proto3" json:"undo,omitempty"`                                            // FAILURE, CANCELED: the compensation, if there is one
+	Refused        *ErrorInfo             `protobuf:"bytes,6,opt,name=refused,proto3" json:"refused,omitempty"`                                       // the id is unknown
+	NotCompensated bool                   `protobuf:"varint,71,opt,name=not_compensated,json=notCompensated,proto3" json:"not_compensated,omitempty"` // FAILURE, CANCELED: JobStatus.not_compensated is not empty
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobResult) Reset() {
@@ -447,6 +448,13 @@ func (x *JobResult) GetRefused() *ErrorInfo {
 		return x.Refused
 	}
 	return nil
+}
+
+func (x *JobResult) GetNotCompensated() bool {
+	if x != nil {
+		return x.NotCompensated
+	}
+	return false
 }
 
 // Reply answers a request that the job, or one of its ancestors, has consumed. The first reply to a
@@ -7335,7 +7343,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x17\n" +
 	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\"D\n" +
 	"\x11AwaitJobsResponse\x12/\n" +
-	"\aresults\x18\x01 \x03(\v2\x15.fanfold.v1.JobResultR\aresults\"\xe9\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x15.fanfold.v1.JobResultR\aresults\"\x92\x02\n" +
 	"\tJobResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -7343,7 +7351,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05large\x18\x04 \x01(\bR\x05large\x12+\n" +
 	"\x05error\x18\x05 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12*\n" +
 	"\x04undo\x18F \x01(\v2\x16.fanfold.v1.UndoStatusR\x04undo\x12/\n" +
-	"\arefused\x18\x06 \x01(\v2\x15.fanfold.v1.ErrorInfoR\arefused\"l\n" +
+	"\arefused\x18\x06 \x01(\v2\x15.fanfold.v1.ErrorInfoR\arefused\x12'\n" +
+	"\x0fnot_compensated\x18G \x01(\bR\x0enotCompensated\"l\n" +
 	"\x05Reply\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x123\n" +

@@ -38,6 +38,7 @@ class Workflow:
         delay: Span | None = None,
         until: Step | None = None,
         undo: AnyTask | None = None,
+        undo_uncertain: bool = False,
         settled: bool = False,
     ) -> Step:
         """Runs a task once. `value` is a constant, a Step or a dict of those.
@@ -49,6 +50,8 @@ class Workflow:
         until: an ISO 8601 date to wait for, from the input or a result
         undo: the compensation. It receives {"in": ..., "out": ..., "key": ...}: this step's input,
             its result (absent if the outcome is unknown) and its idempotency key.
+        undo_uncertain: also compensate a task that ran out of attempts, or that the job continues
+            without. Leave it out where such an effect must stay, as in a quorum write.
         settled: catch a failure. The result is {"value": ...} or {"error": {"type", "message"}}.
         """
         declared = as_task(task)
@@ -56,7 +59,7 @@ class Workflow:
             declared._parameters.check_input(value)
         elif declared._parameters:
             value = declared._parameters.encode_value(value, steps=True)
-        options = _flags(settled=settled)
+        options = _flags(settled=settled, undo_uncertain=undo_uncertain)
         if delay is not None:
             options["delay_ms"] = millis(delay, "delay")
         more = _compensation(undo)
@@ -77,6 +80,7 @@ class Workflow:
         tolerate: int = 0,
         need: int | None = None,
         undo: AnyTask | None = None,
+        undo_uncertain: bool = False,
         settled: bool = False,
         run_all: bool = False,
     ) -> Step:
@@ -85,7 +89,7 @@ class Workflow:
         tolerate: this many items may fail; they are left out of the results
         need: finish as soon as there are this many results
         run_all: if an item fails, run the others before failing
-        undo, settled: as in step, for each item
+        undo, undo_uncertain, settled: as in step, for each item
         """
         parameters = as_task(task)._parameters
         if parameters and isinstance(items, (list, tuple)):
@@ -94,6 +98,7 @@ class Workflow:
             for item in item_types(items._type):
                 parameters.check_input(Step(items._expr, self, item))
         options = _parallel(max_parallel) | _flags(settled=settled, run_all=run_all)
+        options |= _flags(undo_uncertain=undo_uncertain)
         if tolerate:
             options["tolerate"] = count(tolerate, 0, 1 << 40, "tolerate")
         if need is not None:

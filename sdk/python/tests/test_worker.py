@@ -148,6 +148,14 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual([(4, 8, f"{job.id}/pay/0")], undone[-1:])
         self.assertEqual([("coat", "coat", f"{job.id}/take/1"), ("hat", "hat", f"{job.id}/take/0")], sorted(undone[:-1]))
 
+    def test_an_uncertain_task_is_compensated(self):
+        self.addCleanup(undone.clear)
+        flow = Workflow("py.uncertain")
+        flow.step(ends, "error", as_name="pay", undo=undo, undo_uncertain=True, settled=True)
+        job = self.client.submit(flow)
+        job.result(20)
+        self.assertEqual([("error", None, f"{job.id}/pay/0")], undone[-1:])
+
     def test_a_declared_error_keeps_its_code_and_details(self):
         self.addCleanup(undone.clear)
         flow = Workflow("py.declared")

@@ -21,8 +21,11 @@ func JobResult(v *fsm.View, j *fsm.JobView) (*apiv1.JobResult, error) {
 			return nil, err
 		}
 		res.Result, res.Large = doc, large
+		return res, nil
 	}
-	return res, nil
+	tasks, err := v.NotCompensated(j.ID)
+	res.NotCompensated = len(tasks) > 0
+	return res, err
 }
 
 // jobError returns the error of a job, or the reason why it was canceled.
