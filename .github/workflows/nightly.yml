@@ -25,6 +25,7 @@ jobs:
           - shortages
           - soak
           - matrix
+          - bank
           - bugbank
           - cgo race cores arm install
           - tables mapreduce streaming

@@ -87,7 +87,7 @@ def plan(n: int):
 @task("py.undo", retry=SOON)
 def undo(of):
     outcomes.append(current().outcome)
-    undone.append((of["in"], of["out"], of["key"]))
+    undone.append((of["in"], of.get("out"), of["key"]))
 
 
 @task("py.tell")
