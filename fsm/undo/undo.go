@@ -149,7 +149,7 @@ func (t Tx) LosersPending(j *job.Job) bool {
 func (t Tx) advance(j *job.Job, u *job.Compensation) {
 	switch {
 	case u.State != 0:
-	case j.State.Ended() && (j.State != record.JobSuccess || u.Requested):
+	case u.DueForWhole(j):
 		t.start(j, u, scope{})
 	default:
 		t.startPartial(j, u)

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/undo"
 )
@@ -112,6 +113,9 @@ func (x *explainer) compensation() {
 	switch {
 	case u.State == job.CompensationDone:
 		r.Text = "its compensation has finished"
+		if len(uncertain.List(x.v.Disk, x.j, x.v.StoredGraph(x.j.Graph))) > 0 {
+			r.Text += ", but is INCOMPLETE: `fanfold job show " + x.j.ID.String() + "` lists the tasks that it left out"
+		}
 		x.add(r)
 		return
 	case u.State == job.CompensationStuck && u.By.IsZero():

@@ -183,8 +183,30 @@ func (w *effectsWalk) retry(j *job.Job) {
 			w.children(j, i, action)
 		case s.Kind == dag.StepSignal && action != dag.RerunResume && signals.Returns(w.v.Disk, j, i):
 			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (step %s%s)", s.Task, s.Name, w.of(j)))
+		case action == dag.RerunReset:
+			w.repeatsTasks(j, i)
 		}
 	}
+}
+
+// repeatsTasks notes a step that starts clean, if it has tasks that succeeded and has no compensation.
+func (w *effectsWalk) repeatsTasks(j *job.Job, i uint32) {
+	s := j.Plan.Steps[i].Step
+	if !irreversible(*s) {
+		return
+	}
+	done := j.Steps[i].State == record.TaskSuccess
+	if group := w.v.Disk.Get(record.KeyGroup(j.ID, i)); group != nil {
+		done = job.DecodeGroup(group).Ok > 0
+	}
+	if done {
+		w.repeats.add(maxEffectsNamed, "step "+s.Name+w.of(j)+" (succeeded, has no compensation)")
+	}
+}
+
+// irreversible reports whether a step runs tasks whose effects stay. A finally step is meant to repeat.
+func irreversible(s dag.Step) bool {
+	return (s.Kind == dag.StepTask || s.Kind == dag.StepMap) && s.Undo == nil && !s.Finally
 }
 
 // keyWarnings has a warning if another job has taken the idempotency key of j.
@@ -210,10 +232,10 @@ func (w *effectsWalk) repeatsUncertain(j *job.Job, getsNewKey func(step string) 
 // children examines a step of a graph that has child jobs, and runs again.
 func (w *effectsWalk) children(j *job.Job, i uint32, action dag.RerunAction) {
 	if action != dag.RerunResume {
-		w.replaceChildren(j, i)
+		w.replaceChildren(j, i, false)
 		return
 	}
-	w.eachChild(j, i, func(at record.TaskRef, link []byte, c *job.Job) {
+	w.eachChild(j, i, false, func(at record.TaskRef, link []byte, c *job.Job) {
 		switch tolerated := len(link) > len(j.ID); {
 		case tolerated:
 		case c != nil:
@@ -237,27 +259,29 @@ func (v View) reverted(id record.JobID) bool {
 	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
 }
 
-func (w *effectsWalk) replaceChildren(j *job.Job, i uint32) {
-	w.eachChild(j, i, func(_ record.TaskRef, link []byte, c *job.Job) {
+func (w *effectsWalk) replaceChildren(j *job.Job, i uint32, accounted bool) {
+	w.eachChild(j, i, !accounted, func(_ record.TaskRef, link []byte, c *job.Job) {
 		if j.Plan.Steps[i].Opts.Detached {
 			w.repeats.add(maxEffectsNamed, "the detached child job "+record.JobID(link).String())
 		} else if c != nil {
-			w.replace(c)
+			w.replace(c, accounted)
 		}
 	})
 }
 
-// replace examines a child in whose place a new job starts from the beginning.
-func (w *effectsWalk) replace(c *job.Job) {
+// replace examines a child in whose place a new job starts from the beginning. accounted says that
+// its successful work needs no mention, because a call above it is named or compensated as a whole.
+func (w *effectsWalk) replace(c *job.Job, accounted bool) {
 	w.repeatsUncertain(c, func(string) bool { return true })
 	w.restartsLoop(c, job.ReadRunInfo(w.v.Disk, c.ID).Number)
 	for i := range uint32(len(c.Steps)) {
-		s := c.Plan.Steps[i].Step
-		if s.Function() {
-			w.restartsLoop(c, job.ReadJournal(w.v.Disk, c.Ref(i)).Run)
-		}
-		if s.Function() || s.Child() {
-			w.replaceChildren(c, i)
+		switch s := c.Plan.Steps[i].Step; {
+		case s.Function():
+			w.replaceFunction(c, i, accounted)
+		case s.Child():
+			w.replaceChildren(c, i, accounted)
+		case !accounted:
+			w.repeatsTasks(c, i)
 		}
 	}
 }
@@ -269,7 +293,8 @@ func (w *effectsWalk) restartsLoop(j *job.Job, earlierRuns uint64) {
 }
 
 // eachChild calls f for the links of a step to its children. c is nil if the child was deleted.
-func (w *effectsWalk) eachChild(j *job.Job, i uint32, f func(at record.TaskRef, link []byte, c *job.Job)) {
+// replaced says that all of their successful tasks run again.
+func (w *effectsWalk) eachChild(j *job.Job, i uint32, replaced bool, f func(record.TaskRef, []byte, *job.Job)) {
 	sp := &j.Plan.Steps[i]
 	allCertain := len(uncertain.List(w.v.Disk, j, j.Plan.Graph)) == 0
 	prefix := record.KeyChild(j.Ref(i))
@@ -280,10 +305,14 @@ func (w *effectsWalk) eachChild(j *job.Job, i uint32, f func(at record.TaskRef, 
 			return false
 		}
 		f(at, link, c)
-		// The children of a list share their graph, so one with nothing to report stands for all.
-		// Only their uncertain tasks differ, and the parent lists those.
+		// The children of a list share their graph, so one stands for all if that graph can repeat
+		// nothing. Only their uncertain tasks differ, and the parent lists those.
 		alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached && allCertain
-		return !alike || c == nil || !onlyTasks(c.Plan.Graph)
+		if !alike || c == nil || !onlyTasks(c.Plan.Graph) {
+			return true
+		}
+		g := c.Plan.Graph
+		return (replaced || g.Undoable()) && slices.ContainsFunc(g.Steps, irreversible)
 	})
 }
 

@@ -56,7 +56,8 @@ func (x *explainer) rewindAdvice() string {
 		return ""
 	}
 	return fmt.Sprintf(". If no such code will come, rewind it with `fanfold job retry %s --from %s:%d`, "+
-		"first with --dry-run. A step that runs again keeps its idempotency key only if it keeps its name",
+		"first with --dry-run. Do not rewind if the code has renamed or replaced a step with an effect: "+
+		"only a step of the same name keeps its idempotency key",
 		x.j.ID, x.sp.Step.Name, hold.Entry)
 }
 

@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -114,16 +115,53 @@ func (w *effectsWalk) function(j *job.Job, i uint32, action dag.RerunAction) {
 			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (entry %d%s)", e.Signal(), n, w.of(j)))
 		case e.Kind == job.EntryCompensation && !e.Copied && !j.State.Ended():
 			w.drops.add(maxEffectsNamed, nameEntry(e, n, w.of(j)))
-		case e.Kind == job.EntryStep && action == dag.RerunRepeat && byRewindAlone && succeeded(e):
-			// Other steps keep their keys, but all of a compensated job get new ones.
-			w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
-		case e.Kind == job.EntryCall && !e.Child.IsZero():
-			if !compensated[n] && !w.v.reverted(e.Child) {
-				w.repeatsCall(j, n, e, byRewindAlone)
+		case e.Kind == job.EntryStep:
+			newKey := action != dag.RerunResume || becameCall(h, n)
+			if newKey && !compensated[n] {
+				w.repeatsEntry(j, n, e, byRewindAlone)
 			}
-			if c := w.child(at, e.Child); c != nil {
-				w.replace(c)
-			}
+		case e.Kind == job.EntryCall:
+			w.removedCall(j, at, e, compensated[n], byRewindAlone)
+		}
+	}
+	if begun := h.BegunStep(); begun != nil && len(w.cuts) > 0 && becameCall(h, h.Count+1) {
+		step := &job.Entry{Kind: job.EntryStep, Name: begun.Name, Occurrence: begun.Occurrence}
+		w.repeatsEntry(j, h.Count+1, step, true)
+	}
+}
+
+// becameCall reports whether a function is held because its code has a call in place of entry n. A
+// call never has the key of a step. Workers of released versions say that only in words.
+func becameCall(h *job.Journal, n uint64) bool {
+	return h.Hold != nil && h.Hold.Entry == n && strings.Contains(h.Hold.Reason, "the code has call ")
+}
+
+// removedCall examines a call that gets a new job. covered says that a compensation of its caller
+// has reversed all of it.
+func (w *effectsWalk) removedCall(j *job.Job, at record.TaskRef, e *job.Entry, covered, byRewindAlone bool) {
+	if e.Child.IsZero() {
+		return
+	}
+	named := !covered && !w.v.reverted(e.Child) && w.repeatsEntry(j, at.Shard, e, byRewindAlone)
+	if c := w.child(at, e.Child); c != nil {
+		w.replace(c, covered || named)
+	}
+}
+
+// replaceFunction examines the journal of a function whose job is replaced.
+func (w *effectsWalk) replaceFunction(c *job.Job, i uint32, accounted bool) {
+	h := job.ReadJournal(w.v.Disk, c.Ref(i))
+	w.restartsLoop(c, h.Run)
+	all := w.v.journalEntries(c.Ref(i), h)
+	w.left -= len(all)
+	compensated := all.covered()
+	for n := uint64(1); n <= h.Count; n++ {
+		covered := accounted || compensated[n]
+		switch e := all[n]; {
+		case e.Kind == job.EntryStep && !covered:
+			w.repeatsEntry(c, n, e, false)
+		case e.Kind == job.EntryCall:
+			w.removedCall(c, record.TaskRef{Job: c.ID, Step: i, Shard: n}, e, covered, false)
 		}
 	}
 }
@@ -139,13 +177,18 @@ func (w *effectsWalk) keptEntry(at record.TaskRef, e *job.Entry, keep uint64) {
 	}
 }
 
-// repeatsCall notes a removed call that nothing has compensated. One that has not succeeded counts
-// only against a rewind: to try it again is the purpose of a retry.
-func (w *effectsWalk) repeatsCall(j *job.Job, n uint64, e *job.Entry, byRewindAlone bool) {
+// repeatsEntry notes a removed step or call that nothing has compensated, and reports whether it did.
+// One that has not succeeded counts only against a rewind: to try it again is the purpose of a retry.
+func (w *effectsWalk) repeatsEntry(j *job.Job, n uint64, e *job.Entry, byRewindAlone bool) bool {
 	switch {
+	case e.Kind == job.EntryStep && e.Name == "now": // durable.Now
+		return false
 	case succeeded(e):
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
 	case byRewindAlone:
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", may have had an effect"))
+	default:
+		return false
 	}
+	return true
 }

@@ -14,6 +14,10 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 	}
 	g := v.StoredGraph(j.Graph)
 	warnings = append(warnings, v.answerWarnings(j, g)...)
+	if g.Compensable() {
+		warnings = append(warnings, v.stuckWarnings(j, g)...)
+		warnings = append(warnings, v.caughtChildWarnings(j)...)
+	}
 	if !j.State.Ended() { // a redrive has nobody else to tell
 		warnings = append(warnings, v.keyWarnings(j)...)
 	}

@@ -183,3 +183,48 @@ func TestAdvice_APlainRetryNamesWhatWasNotCompensated(t *testing.T) {
 		}
 	})
 }
+
+func TestAdvice_WithholdsTheRewindOfAStepThatBecameACall(t *testing.T) {
+	inWorld(t, func(w *world) {
+		version := func(charge func(context.Context)) *sdk.Task[int, int] {
+			return durable.Define("f", func(ctx context.Context, _ int) (int, error) {
+				charge(ctx)
+				return durable.Receive(ctx, proceed, 0)
+			})
+		}
+		old := version(func(ctx context.Context) { w.step(ctx, "double") })
+		worker := w.serve(old)
+		job := submit(w, old, 0)
+		time.Sleep(time.Second)
+		w.must(worker.Stop())
+		w.serve(version(func(ctx context.Context) { _, _ = durable.Call(ctx, double, 1) }))
+		w.send(job.ID(), 7)
+		time.Sleep(time.Second)
+		w.wantAdvice(job.ID(), "1", "step double (entry 1, succeeded)")
+	})
+}
+
+func TestAdvice_NamesWhatACompensationHasLeftInEffect(t *testing.T) {
+	inHotel(t, func(h *hotel) {
+		graph := sdk.NewWorkflow("graph", func(in sdk.Ref[string]) sdk.Ref[string] {
+			return sdk.Then(in, h.task("wire"), sdk.After(sdk.Then(in, h.book)))
+		})
+		inner := durable.Define("inner", func(ctx context.Context, in string) (string, error) {
+			_, _ = durable.Call(ctx, double, 1)
+			return durable.Call(ctx, graph, in)
+		})
+		top := durable.Define("top", func(ctx context.Context, in string) (int, error) {
+			_, _ = durable.Call(ctx, inner, in)
+			h.step(ctx, "payout")
+			return durable.Call(ctx, decline, 0)
+		})
+		h.serve(top, inner, graph)
+		job := submit(h.world, top, "ok")
+		wantFailure(h.world, job)
+		plan := ask(h.world, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
+		h.wantMention("the dry run", plan.Warnings, "call double (entry 1 of", "step wire of", "step payout (entry 2")
+		if text := fmt.Sprint(plan.Warnings); strings.Contains(text, "book") || strings.Contains(text, "decline") {
+			h.Errorf("the dry run names work that is compensated or has failed: %s", text)
+		}
+	})
+}

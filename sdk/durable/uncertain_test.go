@@ -279,6 +279,24 @@ func TestUncertain_CaughtFunctionIsListed(t *testing.T) {
 	})
 }
 
+func TestUncertain_CaughtCallIsCompensatedAndWarnsWithoutTheOption(t *testing.T) {
+	withAndWithout(t, func(h *hotel, left func(...string) []string) {
+		top := durable.Define("top", func(ctx context.Context, in string) (int, error) {
+			_, _ = durable.Call(ctx, h.book, in, sdk.JobTimeout(time.Minute))
+			return 0, nil
+		})
+		h.serve(top, h.book)
+		job := submit(h.world, top, "lose")
+		wantResult(h.world, job, 0)
+		h.wantLeft(job.ID())
+		status, err := h.Client().Status(h.ctx, job.ID())
+		h.must(err)
+		if len(status.Warnings) != len(left("a warning")) {
+			h.Errorf("the warnings are %q", status.Warnings)
+		}
+	})
+}
+
 func TestUndoUncertain_NeedsACompensation(t *testing.T) {
 	inWorld(t, func(w *world) {
 		_, err := double.Submit(w.ctx, w.Client(), 1, sdk.UndoUncertain())

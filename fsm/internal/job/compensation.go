@@ -164,6 +164,11 @@ func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
 	return ok
 }
 
+// DueForWhole reports whether all of j is to be compensated, and not only some steps.
+func (u *Compensation) DueForWhole(j *Job) bool {
+	return j.State.Ended() && (j.State != record.JobSuccess || u.Requested)
+}
+
 // Unsettled reports whether a job has ended but the JobSettled hook is waiting for its
 // compensation.
 func Unsettled(r Reader, id record.JobID) bool {

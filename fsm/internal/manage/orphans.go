@@ -41,6 +41,15 @@ func IndexFailedChild(t *txn.Tx, j *job.Job) {
 	}
 }
 
+// FailedChildren returns up to limit attached children of a job that have failed or were canceled.
+func FailedChildren(r job.Committed, parent record.JobID, limit int) (ids []record.JobID) {
+	prefix := keyFailedChildren(parent)
+	r.Ascend(prefix, record.PrefixEnd(prefix), limit, func(key, _ []byte) {
+		ids = append(ids, record.JobID(key[len(prefix):]))
+	})
+	return ids
+}
+
 // forgetFailedChild is called before an ended job is retried or deleted.
 func forgetFailedChild(t *txn.Tx, j *job.Job) {
 	if isFailedChild(t, j) {

@@ -80,8 +80,7 @@ func StuckSaga(a Ancestry, j *job.Job) bool {
 	if u.By.IsZero() || CompensationJob(a, u.By, j.ID) != nil {
 		return true
 	}
-	wholeJobDue := j.State.Ended() && (j.State != record.JobSuccess || u.Requested)
-	moreToCompensate := u.Partial && wholeJobDue
+	moreToCompensate := u.Partial && u.DueForWhole(j)
 	return moreToCompensate || awaitedAfterRewind(a, j)
 }
 

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -27,6 +28,7 @@ func (s *shop) makeRounds() {
 			s.t.Logf("the operator only reads %s: %s", p.Code, p.Command)
 		}
 	}
+	time.Sleep(time.Minute) // a job that was just retried may be held
 	for _, job := range s.unfinished() {
 		explanation, err := s.client.Explain(s.ctx, job.Id)
 		s.must(err)

@@ -3,6 +3,7 @@ package jobcmd
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
@@ -17,19 +18,40 @@ const deadPageSize = 1000
 // previewDiscard prints the dry run of `dead discard` with a filter or --all. It lists the jobs,
 // because the groups of errors cover only the newest 100,000.
 func previewDiscard(ctx context.Context, a *cli.App, client *apiclient.Client, namespace string, filter *apiv1.DeadFilter) error {
-	var preview cli.Preview
+	preview, err := surveyDiscard(ctx, a, client, namespace, filter)
+	if err != nil {
+		return err
+	}
+	return a.PrintPreview(preview, "%d dead jobs would be deleted", preview.Jobs)
+}
+
+// surveyDiscard counts the jobs that a discard selects, and warns of the compensations among them.
+func surveyDiscard(
+	ctx context.Context, a *cli.App, client *apiclient.Client, namespace string, filter *apiv1.DeadFilter,
+) (preview cli.Preview, err error) {
+	compensations := 0
 	request := &apiv1.ListDeadRequest{Namespace: namespace, Filter: filter, PageSize: deadPageSize}
 	for {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListDead, request)
 		if err != nil {
-			return err
+			return preview, err
 		}
 		for _, job := range answer.GetJobs() {
 			preview.Add(job.GetId(), job.GetWorkflow())
+			if strings.HasSuffix(job.GetWorkflow(), ".undo") {
+				compensations++
+			}
 		}
 		if request.PageToken = answer.GetNextPageToken(); request.PageToken == "" {
-			return a.PrintPreview(preview, "%d dead jobs would be deleted", preview.Jobs)
+			warnOfAbandoned(a, compensations)
+			return preview, nil
 		}
+	}
+}
+
+func warnOfAbandoned(a *cli.App, compensations int) {
+	if compensations > 0 {
+		fmt.Fprintf(a.Err, "warning: this gives up %d stuck compensations: their sagas keep their effects\n", compensations)
 	}
 }
 
@@ -42,6 +64,9 @@ func previewDiscardOne(ctx context.Context, a *cli.App, client *apiclient.Client
 	job := answer.GetJob()
 	if job.GetState() != "FAILURE" {
 		return exit.With(exit.Conflict, "", fmt.Errorf("job %s is %s: only a dead job (FAILURE) can be discarded", id, job.GetState()))
+	}
+	if job.GetUndoOf() != "" {
+		warnOfAbandoned(a, 1)
 	}
 	var preview cli.Preview
 	preview.Add(job.GetId(), job.GetWorkflow())

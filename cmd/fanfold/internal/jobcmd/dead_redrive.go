@@ -152,7 +152,9 @@ func startRedrive(
 	if f.dryRun {
 		return previewDiscard(cmd.Context(), a, client, f.namespace, q.Filter)
 	}
-	if !q.Discard {
+	if q.Discard {
+		_, _ = surveyDiscard(cmd.Context(), a, client, f.namespace, q.Filter) // only for its warning
+	} else {
 		warnOfRedrive(cmd.Context(), a, client, q)
 	}
 	jobs := uint64(0)

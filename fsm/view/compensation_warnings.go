@@ -1,0 +1,77 @@
+package view
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// stuckWarnings says what the compensation job of a stuck saga does not show.
+func (v View) stuckWarnings(j *job.Job, g *dag.Graph) (warnings []string) {
+	u := job.ReadCompensation(v.Disk, j.ID)
+	if u == nil || u.State != job.CompensationStuck {
+		return nil
+	}
+	if !u.By.IsZero() && manage.CompensationJob(v.Ancestry(), u.By, j.ID) == nil {
+		warnings = append(warnings, "its compensation job was deleted, and cannot be resumed: "+
+			"reverse the effects by hand, then purge this job")
+	}
+	if !u.Partial || !u.DueForWhole(j) {
+		return warnings
+	}
+	var waiting namedList
+	for i, h := range j.History(v.Disk, g) {
+		if s := &g.Steps[i]; s.Compensable() && h.Began && !h.Compensated {
+			waiting.add(maxStepsNamed, s.Name)
+		}
+	}
+	return append(warnings, "the stuck compensation covers only a part of the job, and the rest has not begun. "+
+		"These steps are not compensated: "+waiting.String())
+}
+
+// Limits on the steps that a warning names, and on the failed children that are read for one.
+const (
+	maxStepsNamed     = 100
+	maxCaughtChildren = 20
+)
+
+// caughtChildWarnings warns a job that has continued after a child whose unknown outcome was
+// compensated. A caught task would have kept its effect, so the job may be relying on that.
+func (v View) caughtChildWarnings(j *job.Job) (warnings []string) {
+	if j.State.Ended() && j.State != record.JobSuccess {
+		return nil
+	}
+	for _, id := range manage.FailedChildren(v.Disk, j.ID, maxCaughtChildren) {
+		c := job.ReadJob(v.Disk, id)
+		if c == nil || !v.reverted(id) {
+			continue
+		}
+		at, _ := c.PlaceInParent()
+		link := v.Disk.Get(record.KeyChild(at))
+		caught := len(link) > len(id) || v.StoredGraph(j.Graph).Steps[at.Step].Function()
+		if !caught || !bytes.HasPrefix(link, id[:]) {
+			continue
+		}
+		if step := v.compensatedByDefault(c); step != "" {
+			warnings = append(warnings, fmt.Sprintf("the job continued without child job %s, whose step %s had an "+
+				"unknown outcome and was compensated: check that nothing relies on its effect", id, step))
+		}
+	}
+	return warnings
+}
+
+// compensatedByDefault returns a step that was compensated without having succeeded, and that has
+// not asked for that with dag.Options.UndoUncertain, or "".
+func (v View) compensatedByDefault(j *job.Job) string {
+	g := v.StoredGraph(j.Graph)
+	for i, h := range j.History(v.Disk, g) {
+		if s := &g.Steps[i]; s.Undo != nil && !s.Options.UndoUncertain && h.Compensated && !h.Succeeded {
+			return s.Name
+		}
+	}
+	return ""
+}
