@@ -64,12 +64,13 @@ func TestSubmit_LimitsThatAreGivenWin(t *testing.T) {
 var (
 	// submitOption matches an SDK function that returns an option of Submit.
 	submitOption = regexp.MustCompile(`(?m)^func (\w+)\(.*\) (?:SubmitOption|AnyOption|PlainOption|JobOption)$`)
-	submitRow    = regexp.MustCompile("(?m)^\\| (`[A-Z][^|]*`) \\| ([^|]*--[^|]*) \\| `([a-z_:.]+)` \\|$")
+	submitRow    = regexp.MustCompile("(?m)^\\| (`[A-Z][^|]*`) \\| ([^|]*--[^|]*|in the graph) \\| `([a-z_:.]+)` \\|$")
 	quoted       = regexp.MustCompile("`([^`]+)`")
 )
 
 // Every SDK function that returns an option of Submit must have a row in docs/reference/cli.md,
-// whose flags and API field exist.
+// whose flags and API field exist. Only a graph can give a task a compensation, so the option for
+// that needs no flag.
 func TestDocs_EveryOptionOfASubmissionHasFlagAndField(t *testing.T) {
 	page, err := os.ReadFile(cliPage)
 	if err != nil {

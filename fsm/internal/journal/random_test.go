@@ -294,6 +294,25 @@ func (h *history) finish() {
 	h.T.Fatalf("jobs do not end:\n%s", h.M.Dump())
 }
 
+// giveUpStuck deletes the stuck sagas and their compensation jobs, which retention leaves to the
+// operator.
+func (h *history) giveUpStuck() (cmds []*fsmpb.Command) {
+	v := h.M.View()
+	defer v.Close()
+	for _, id := range h.jobs {
+		j, err := v.Job(id)
+		if err != nil {
+			continue
+		}
+		stuckSaga := j.Undo != nil && j.Undo.State == job.CompensationStuck
+		failedCompensation := !j.UndoOf.IsZero() && j.State != record.JobSuccess
+		if stuckSaga || failedCompensation {
+			cmds = append(cmds, fsmtest.Purge(id))
+		}
+	}
+	return cmds
+}
+
 // The harness checks all invariants after every entry.
 func TestRandomHistories(t *testing.T) {
 	n := uint64(6)
@@ -320,7 +339,7 @@ func TestRandomHistories(t *testing.T) {
 			h.finish()
 			for range 8 { // retention frees one level of a family at a time
 				h.Now += 8 * 24 * 3_600_000
-				h.apply()
+				h.apply(h.giveUpStuck()...)
 			}
 			if left := h.Count(record.TagJob) + h.Count(record.TagData) + h.Count(record.TagChunk) + h.Count(record.TagBuffered) + h.Count(record.TagOffer); left > 0 {
 				t.Errorf("%d keys outlive their retention:\n%s", left, h.M.Dump())
