@@ -315,6 +315,9 @@ func (c *Client) createLink(
 	path, sum := wire.NewAnswer(job)
 	address, err = wire.AnswerURL(cmp.Or(l.At, c.firstURL), path)
 	if err != nil {
+		if question != nil { // no further attempt of its step can succeed
+			err = fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
 		return wrong(fmt.Errorf("At: %w", err))
 	}
 	q := &apiv1.CreateLinkRequest{

@@ -19,9 +19,8 @@ var SignOff = durable.Define("sign-off", func(ctx context.Context, r Report) (bo
 		Within:  72 * time.Hour,
 	}, mailTo("ann"))
 	if durable.First(ctx, question, durable.After(ctx, 24*time.Hour)) == 1 {
-		if err := question.Send(ctx, "bob", mailTo("bob")); err != nil {
-			return false, err
-		}
+		// If this fails, Ann can still answer, and the job's log has the error.
+		_ = question.Send(ctx, "bob", mailTo("bob"))
 	}
 	answer, err := question.Get(ctx)
 	return answer.Value, err

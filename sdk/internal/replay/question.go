@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -23,17 +24,34 @@ const (
 	ErrorQuestionClosed = "fanfold.QuestionClosed"    // by CloseQuestion
 )
 
+// Button is one possible answer to a question.
+type Button struct {
+	Label string
+	Value []byte // JSON
+}
+
+// sumOfQuestion returns the checksum of all that a person approves. Values are compared like the
+// inputs of calls, so a deploy may add a field.
+func sumOfQuestion(text string, buttons []Button) uint64 {
+	h := sha256.New()
+	fmt.Fprintf(h, "%d:%s", len(text), text)
+	for _, b := range buttons {
+		fmt.Fprintf(h, "%d:%s%016x", len(b.Label), b.Label, sumOfInput("", b.Value))
+	}
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
 // Ask opens a question with the next write. The timeout must not be 0.
-func (x *Execution) Ask(name, text string, timeout time.Duration) *Entry {
+func (x *Execution) Ask(name, text string, buttons []Button, timeout time.Duration) *Entry {
 	x.enter(name)
 	defer x.leave()
-	hash := sha256.Sum256([]byte(text))
-	sum := binary.BigEndian.Uint64(hash[:])
+	sum := sumOfQuestion(text, buttons)
 	id := x.next(name)
 	if e := x.find(id, kindQuestion); e != nil {
 		// This holds in a fork too: the yes to one amount must not approve the amount of a new input.
 		if mayBeAnswered := e.Err == nil; mayBeAnswered && e.sum != sum {
-			x.mismatch(kindQuestion, e, "it was recorded with another text: keep that for older jobs with Changed")
+			x.mismatch(kindQuestion, e,
+				"it was recorded with another text or other answers: keep those for older jobs with Changed")
 		}
 		return e
 	}
