@@ -61,6 +61,8 @@ func (s *submitSettings) fail(format string, args ...any) {
 // records the ID first can safely repeat the submission after a crash. If the ID exists with the
 // same workflow name and input, Submit returns that job, even if options or steps have changed
 // since; otherwise it fails with [ErrConflict].
+//
+// If [Unique] or [Throttle] returns another job, the ID is not stored. Use [JobKey] with those.
 func JobID(id string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if _, err := ulid.ParseStrict(id); err != nil {
@@ -80,8 +82,13 @@ var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand
 // JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
 // submission with the same key, workflow name and input returns the same job, even if it was purged
 // or if options or steps have changed. One with another workflow or input fails with [ErrConflict].
-// The key is shown with the job.
+// The key is shown with the job. An empty key is no key, and logs a warning.
 func JobKey(key string) SubmitOption {
+	if key == "" {
+		at := caller(1)
+		warnOnce(slog.Default(), at, "fanfold: JobKey is empty, so a repeated submission creates a second job",
+			"at", at)
+	}
 	return submitFunc(func(s *submitSettings) { s.job.Key = key })
 }
 

@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -13,6 +14,9 @@ import (
 // A plain repeat can create a second job. Repeat the submission with the same input and options,
 // and unless those have a [JobKey], add [JobID] with the ID from this error. A key lasts at least
 // 24 hours, but an ID only while its job is retained.
+//
+// If [Unique] or [Throttle] has answered the submission with another job, its ID is not stored, and a
+// repeat creates a job once the unique key is free. Only a JobKey on the first call prevents that.
 type OutcomeUnknownError struct {
 	// JobIDs has the ID for each input, in their order. For Submit, that is one.
 	JobIDs []string
@@ -37,12 +41,24 @@ func unknownJob(job *apiv1.Job, cause error) error {
 		option = "the same sdk.JobKey"
 	}
 	advice := fmt.Sprintf("job %s may exist: to avoid a second job, repeat the call with %s", job.Id, option)
+	advice += uniqueCaveat(job)
 	return &OutcomeUnknownError{JobIDs: []string{job.Id}, advice: advice, cause: cause}
+}
+
+// uniqueCaveat returns what advice must add for a submission whose ID the cluster may not store.
+func uniqueCaveat(job *apiv1.Job) string {
+	unique := job.GetOptions().GetUnique()
+	if unique == nil || unique.OnConflict == string(Wait) || job.Key != "" {
+		return ""
+	}
+	return "; if the unique key returned another job, a repeat can still create one: " +
+		"only an sdk.JobKey on the first call prevents that"
 }
 
 func unknownJobs(all []*submission, cause error) error {
 	ids := make([]string, len(all))
 	var failed []string
+	var caveat string
 	for i, p := range all {
 		ids[i] = p.job.GetId()
 		if ids[i] == "" { // it was never encoded; an ID spares the caller a special case
@@ -50,12 +66,13 @@ func unknownJobs(all []*submission, cause error) error {
 		}
 		if p.err != nil {
 			failed = append(failed, ids[i])
+			caveat = cmp.Or(caveat, uniqueCaveat(p.job))
 		}
 	}
 	advice := fmt.Sprintf("up to %d jobs that were not returned may exist, beginning with %s: to avoid duplicates, "+
 		"submit them singly and in order, each with sdk.JobID and its ID from sdk.OutcomeUnknownError",
 		len(failed), failed[0])
-	return &OutcomeUnknownError{JobIDs: ids, advice: advice, cause: cause}
+	return &OutcomeUnknownError{JobIDs: ids, advice: advice + caveat, cause: cause}
 }
 
 // outcomeUnknown reports whether a finished submission has failed, but may have created its job. A

@@ -15,6 +15,7 @@ func submitRows(ctx context.Context, client *sdk.Client, rows []int) error {
 	if !ok {
 		return err
 	}
+	ctx = context.WithoutCancel(ctx) // it has probably expired; each call now gives up after 30 s
 	for i, id := range unknown.JobIDs {
 		if jobs[i] != nil {
 			continue

@@ -19,7 +19,7 @@ import (
 func TestSubmitRows_CreatesNoDuplicateAfterLostResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
-		outageEnds := time.Now().Add(35 * time.Second)
+		outageEnds := time.Now().Add(10 * time.Second)
 		var lose rpc.UnaryInterceptorFunc = func(next rpc.UnaryFunc) rpc.UnaryFunc {
 			return func(ctx context.Context, req rpc.AnyRequest) (rpc.AnyResponse, error) {
 				res, err := next(ctx, req)
@@ -30,7 +30,9 @@ func TestSubmitRows_CreatesNoDuplicateAfterLostResponses(t *testing.T) {
 			}
 		}
 		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Interceptors = []rpc.Interceptor{lose} })
-		if err := submitRows(t.Context(), c.NewClient("lossy"), []int{1, 2, 3}); err != nil {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		if err := submitRows(ctx, c.NewClient("lossy"), []int{1, 2, 3}); err != nil {
 			t.Fatal(err)
 		}
 		jobs := 0

@@ -220,6 +220,11 @@ def name_job(error: OutcomeUnknown, job: dict[str, Any]) -> None:
     error.job_id = job["id"]
     option = "the same key" if job.get("key") else f"id={job['id']!r}"
     advice = f"to avoid a second job, submit it again with {option}"
+    if "unique" in job.get("options", {}) and not job.get("key"):
+        advice += (
+            "; if the unique key returned another job, a repeat can still create one: "
+            "only an idempotency key on the first call prevents that"
+        )
     error.args = (f"{error}; job {job['id']} may exist: {advice}",)
 
 

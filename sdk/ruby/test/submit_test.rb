@@ -26,6 +26,12 @@ class SubmitTest < FanfoldTest
     assert_equal(error.job_ids, client.call("ListJobs")["jobs"].map { |job| job["id"] })
   end
 
+  def test_an_unknown_outcome_says_that_a_unique_key_needs_more_than_an_id
+    intercept { |try, _, _| raise Fanfold::Error.new(try == 1 ? "OUTCOME_UNKNOWN" : "FORBIDDEN", "failed") }
+    error = assert_raises(Fanfold::Error) { client.submit("t", 1, unique: "k") }
+    assert_includes error.message, "a repeat can still create one"
+  end
+
   def test_jobs_keep_their_order_through_retries
     stored = []
     intercept do |try, jobs, _|

@@ -59,7 +59,7 @@ export class BulkError extends FanfoldError {
     cause: FanfoldError,
     /** The jobs that exist. */
     readonly created: ReadonlyMap<number, string>,
-    /** The jobs that may exist. It is safe to add them again with these IDs. */
+    /** The jobs that may exist. Add them again with these IDs. */
     readonly unknown: ReadonlyMap<number, string>,
   ) {
     const advice = "add those again with their IDs from this error's `unknown`";

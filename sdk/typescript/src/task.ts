@@ -173,9 +173,13 @@ function explained(error: FanfoldError, { message, input, ownId }: Prepared): Fa
 }
 
 /** Adds to an unknown outcome which job may exist, and how to repeat the call. */
-function withJobId(error: FanfoldError, { message: { id, key } }: Prepared): FanfoldError {
+function withJobId(error: FanfoldError, { message: { id, key, options } }: Prepared): FanfoldError {
   if (error.code !== "OUTCOME_UNKNOWN") return error;
-  const advice = `to avoid a second job, add it again with ${key ? "the same key" : `{ id: "${id!}" }`}`;
+  let advice = `to avoid a second job, add it again with ${key ? "the same key" : `{ id: "${id!}" }`}`;
+  if (options?.unique && !key) {
+    advice += "; if the unique key returned another job, a repeat can still create one: ";
+    advice += "only an idempotency key on the first call prevents that";
+  }
   const message = `${error.message}; job ${id!} may exist: ${advice}`;
   const named = new FanfoldError(error.code, message, { cause: error.cause });
   named.jobId = id!;

@@ -157,6 +157,9 @@ describe("a client", { concurrency: true }, () => {
     assert.ok(error.message.endsWith(`add it again with { id: "${error.jobId}" }`), error.message);
     await ff.task("t").add(1, { id: error.jobId });
     assert.deepEqual((await ask("ListJobs")).jobs.map(({ id }) => id), [error.jobId]);
+
+    tries = 0;
+    await assert.rejects(ff.task("t").add(2, { unique: "k" }), /a repeat can still create one/);
   });
 
   test("lets no job of a key overtake one that has failed", async (t) => {

@@ -48,12 +48,15 @@ func (c *Client) Submit(ctx context.Context, job *apiv1.Job) (*apiv1.SubmitResul
 	if !unknown {
 		return nil, err
 	}
-	flag := "--id " + job.Id
+	advice := "--id " + job.Id
 	if job.Key != "" {
-		flag = "the same --key"
+		advice = "the same --key"
+	} else if job.GetOptions().GetUnique() != nil {
+		advice += "; if the unique key returned another job, a repeat can still create one: " +
+			"only --key on the first call prevents that"
 	}
 	code, _ := exit.Of(err)
-	return nil, exit.With(code, "to avoid a second job, repeat the command with "+flag,
+	return nil, exit.With(code, "to avoid a second job, repeat the command with "+advice,
 		fmt.Errorf("the outcome is unknown, and job %s may exist: %w", job.Id, err))
 }
 

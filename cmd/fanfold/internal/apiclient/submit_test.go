@@ -25,6 +25,10 @@ func TestSubmit_ALostResponseNamesTheJob(t *testing.T) {
 			t.Errorf("key %q: %v; exit code %d, hint %q", key, err, code, hint)
 		}
 	}
+	_, err := c.Submit(t.Context(), &apiv1.Job{Id: "J", Options: &apiv1.JobOptions{Unique: &apiv1.Unique{}}})
+	if _, hint := exit.Of(err); !strings.Contains(hint, "can still create one") {
+		t.Errorf("with a unique key, the hint is %q", hint)
+	}
 	server.Close()
 	if _, err := c.Submit(t.Context(), &apiv1.Job{Id: "J"}); err == nil || strings.Contains(err.Error(), "may exist") {
 		t.Errorf("a request that was never sent: %v", err)

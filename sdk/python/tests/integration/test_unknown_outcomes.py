@@ -111,6 +111,14 @@ def test_the_error_says_how_to_repeat_a_submission(fanfold_node, fanfold_client,
     assert [job.id for job in fanfold_client.jobs()] == [job_id]
 
 
+def test_the_error_says_that_a_unique_key_needs_more_than_an_id(fanfold_node, fanfold_client):
+    with (
+        proxied(fanfold_node, fanfold_client.namespace, LOST, 404) as client,
+        pytest.raises(OutcomeUnknown, match="a repeat can still create one"),
+    ):
+        client.submit("t", 1, unique={"key": "k"})
+
+
 @pytest.mark.parametrize("code", ["OVERLOADED", "OUTCOME_UNKNOWN"])
 def test_no_request_overtakes_a_failed_job(code):
     sent = []

@@ -122,6 +122,10 @@ module Fanfold
       option = job[:key] ? "the same key" : "id: #{job[:id].inspect}"
       advice = "to avoid a second job, submit it again with #{option}"
       advice += ", and the others with their IDs from this error's job_ids" if jobs.size > 1
+      if job.dig(:options, :unique) && !job[:key]
+        advice += "; if the unique key returned another job, a repeat can still create one: " \
+                  "only an idempotency key on the first call prevents that"
+      end
       message = "#{error.message}; job #{job[:id]} may exist: #{advice}"
       Error.new(error.code, message, job_ids: jobs.map { |one| one[:id] })
     end
