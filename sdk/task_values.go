@@ -15,6 +15,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // encodeAny encodes a value according to its dynamic type.
@@ -202,7 +203,8 @@ func innerTypes(t reflect.Type) iter.Seq2[int, reflect.Type] {
 			yield(0, t.Elem())
 		case reflect.Struct:
 			for i := range t.NumField() {
-				if f := t.Field(i); (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" && !yield(i, f.Type) {
+				f := t.Field(i)
+				if (f.IsExported() || f.Anonymous) && !structfield.IsSkipped(f) && !yield(i, f.Type) {
 					return
 				}
 			}

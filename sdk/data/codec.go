@@ -2,7 +2,6 @@ package data
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"math"
 	"reflect"
@@ -99,16 +98,16 @@ func (c *untypedCodec) undelimited(key []byte) []byte {
 
 // newValueCodec is the non-generic part of valueCodec. It leaves read unset for a composite type.
 func newValueCodec(t reflect.Type) *untypedCodec {
-	if isJSONMarshaler(t) {
+	if format.IsJSONMarshaler(t) {
 		return compositeValues(t)
 	}
 	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String, kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
 		return textCodec(t)
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && !isJSONMarshaler(t.Elem()):
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && !format.IsJSONMarshaler(t.Elem()):
 		return textsCodec(t)
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !isJSONMarshaler(t.Elem()):
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !format.IsJSONMarshaler(t.Elem()):
 		return numbersCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
 		return &untypedCodec{
@@ -151,12 +150,6 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 	return compositeValues(t)
 }
 
-// isJSONMarshaler reports whether t or *t implements json.Marshaler.
-func isJSONMarshaler(t reflect.Type) bool {
-	marshaler := reflect.TypeFor[json.Marshaler]()
-	return t.Implements(marshaler) || reflect.PointerTo(t).Implements(marshaler)
-}
-
 // textCodec encodes any string or byte slice type as its bytes. Decoding copies them, because the
 // cursor reuses its buffer for the next block.
 func textCodec(t reflect.Type) *untypedCodec {
@@ -186,7 +179,7 @@ const arenaBytes = 1 << 10
 // withArena returns a codec that decodes short strings into shared allocations, which is cheaper
 // than interning them. It returns c for other types. The result is not safe for concurrent use.
 func (c *untypedCodec) withArena() *untypedCodec {
-	if c.typ.Kind() != reflect.String || isJSONMarshaler(c.typ) {
+	if c.typ.Kind() != reflect.String || format.IsJSONMarshaler(c.typ) {
 		return c
 	}
 	var room []byte
@@ -210,7 +203,7 @@ func (c *untypedCodec) withArena() *untypedCodec {
 // borrowing returns a codec whose strings are valid only as long as the bytes that they were read
 // from. It returns c for other types, and for those whose marshalers could keep a string.
 func (c *untypedCodec) borrowing() *untypedCodec {
-	if c.typ.Kind() != reflect.String || hasMarshaler(c.typ) {
+	if c.typ.Kind() != reflect.String || format.HasMarshaler(c.typ) {
 		return c
 	}
 	borrower := *c

@@ -2,8 +2,6 @@ package data
 
 import (
 	"bufio"
-	"cmp"
-	"encoding"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -142,9 +140,9 @@ func writeLine(to *bufio.Writer, cells []string) error {
 // columnsOf lists the columns of a Row type: the key, then the value. A struct has one column per
 // field.
 func columnsOf(row reflect.Type) []format.Field {
-	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type}, true)
+	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type})
 	keys := len(columns)
-	columns = spread(columns, format.Field{Name: "value", Index: []int{1}, Type: row.Field(1).Type}, true)
+	columns = spread(columns, format.Field{Name: "value", Index: []int{1}, Type: row.Field(1).Type})
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = c.Name
@@ -166,31 +164,22 @@ func renameKeys(names []string, keys int) {
 	}
 }
 
-// spread appends a column, or the columns of its fields if it is a struct and flatten is set.
-func spread(columns []format.Field, c format.Field, flatten bool) []format.Field {
-	if !flatten || c.Type.Kind() != reflect.Struct || hasMarshaler(c.Type) {
+// spread appends a column, or the columns of its fields if it is a struct.
+func spread(columns []format.Field, c format.Field) []format.Field {
+	if c.Type.Kind() != reflect.Struct || format.HasMarshaler(c.Type) {
 		return append(columns, c)
 	}
-	for i := range c.Type.NumField() {
-		f := c.Type.Field(i)
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		embedded := f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasMarshaler(f.Type)
-		if name != "-" && (f.IsExported() || embedded) {
-			field := format.Field{Name: cmp.Or(name, f.Name), Index: append(slices.Clip(c.Index), i), Type: f.Type, Tag: f.Tag}
-			columns = spread(columns, field, embedded)
-		}
+	for _, f := range format.Written(c.Type) {
+		index := slices.Concat(c.Index, f.Index)
+		columns = append(columns, format.Field{Name: f.Name, Index: index, Type: f.Type, Tag: f.Tag})
 	}
 	return columns
-}
-
-func hasMarshaler(t reflect.Type) bool {
-	return isJSONMarshaler(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
 // textOf returns a function that formats a value of type t as a cell.
 func textOf(t reflect.Type) func(reflect.Value) (string, error) {
 	switch kind := t.Kind(); {
-	case hasMarshaler(t):
+	case format.HasMarshaler(t):
 	case kind == reflect.String:
 		return func(v reflect.Value) (string, error) { return v.String(), nil }
 	case kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():

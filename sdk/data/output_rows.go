@@ -93,7 +93,7 @@ func (o *output) dropKeys(by []string) error {
 // scalarText is textOf for strings, numbers, booleans and types with a marshaler. It is nil for
 // other types.
 func scalarText(t reflect.Type) export.Text {
-	if t.Kind() <= reflect.Float64 || t.Kind() == reflect.String || hasMarshaler(t) {
+	if t.Kind() <= reflect.Float64 || t.Kind() == reflect.String || format.HasMarshaler(t) {
 		return textOf(t)
 	}
 	return nil

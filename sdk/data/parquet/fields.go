@@ -11,6 +11,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // tag holds the options of a parquet-go struct tag that affect a value's meaning.
@@ -52,7 +53,7 @@ func fieldsOf(t reflect.Type) []format.Field {
 	fields := format.Fields(t)
 	for i := range t.NumField() {
 		f := t.Field(i)
-		if f.IsExported() && f.Tag.Get("json") == "-" && f.Tag.Get("parquet") != "" {
+		if f.IsExported() && structfield.IsSkipped(f) && f.Tag.Get("parquet") != "" {
 			fields = append(fields, format.Field{Name: f.Name, Index: f.Index, Type: f.Type, Tag: f.Tag})
 		}
 	}

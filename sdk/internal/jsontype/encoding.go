@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Marshal encodes v, whose static type is t. A nil slice becomes [] instead of null, so that a task
@@ -141,7 +143,9 @@ func (fs floatRestorer) restore(v reflect.Value) {
 		}
 	case reflect.Struct:
 		for i := range t.NumField() {
-			if f := t.Field(i); (f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct) && f.Tag.Get("json") != "-" {
+			f := t.Field(i)
+			embedded := f.Anonymous && f.Type.Kind() == reflect.Struct
+			if (f.IsExported() || embedded) && !structfield.IsSkipped(f) {
 				fs.restore(v.Field(i))
 			}
 		}

@@ -2,9 +2,10 @@ package jsontype
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Field is a struct field that encoding/json encodes.
@@ -17,7 +18,6 @@ type Field struct {
 	Quoted   bool  // has the option string
 	Optional bool  // has the option omitempty or omitzero, where that has an effect
 
-	tagged bool
 	// shapeless is set by the tag fanfold:"shapeless", for a field that a type of the SDK has
 	// gained since fingerprints of that type were stored.
 	shapeless bool
@@ -34,78 +34,31 @@ func Members(t reflect.Type) []Field {
 	if fields, ok := members.Load(t); ok {
 		return fields.([]Field)
 	}
-	fields := fieldsOf(t, true)
+	fields := fieldsOf(t, structfield.JSON)
 	members.Store(t, fields)
 	return fields
 }
 
 var members sync.Map
 
-// fieldsOf implements Members. Shapes are stored, so without exact it keeps their departures from
-// encoding/json: they accept any name in a tag, and lack some unexported embedded structs.
-func fieldsOf(t reflect.Type, exact bool) []Field {
-	c := collector{exact: exact}
-	c.collect(t, nil, true, nil)
-	best := map[string][]Field{}
-	for _, f := range c.all {
-		have := best[f.Name]
-		switch {
-		case have == nil, len(f.Index) < len(have[0].Index), len(f.Index) == len(have[0].Index) && f.tagged && !have[0].tagged:
-			best[f.Name] = []Field{f}
-		case len(f.Index) == len(have[0].Index) && f.tagged == have[0].tagged:
-			best[f.Name] = append(have, f)
-		}
-	}
-	return slices.DeleteFunc(c.all, func(f Field) bool {
-		return len(best[f.Name]) > 1 || !slices.Equal(best[f.Name][0].Index, f.Index)
-	})
+// shapeRules depart from encoding/json, and must stay so because shapes are stored: they accept any
+// name in a tag, and lack some unexported embedded structs.
+var shapeRules = structfield.Rules{
+	Flatten:      func(f structfield.Field) bool { return f.Promotes() && (f.IsExported() || !f.IsPointer()) },
+	ExportedOnly: true,
 }
 
-type collector struct {
-	exact bool
-	all   []Field
-}
-
-func (c *collector) collect(t reflect.Type, index []int, direct bool, above []reflect.Type) {
-	if slices.Contains(above, t) {
-		return
+func fieldsOf(t reflect.Type, rules structfield.Rules) (fields []Field) {
+	for _, f := range rules.Select(t, structfield.Visible) {
+		omitsEmpty := f.JSON.Has("omitempty") && f.Type.Kind() != reflect.Struct
+		fields = append(fields, Field{
+			Name: f.EncodedName(), GoName: f.Name, Type: f.Type, Index: f.Index, Direct: !f.BehindPointer,
+			Quoted:    f.JSON.Has("string") && quotable(f.Type),
+			Optional:  omitsEmpty || f.JSON.Has("omitzero"),
+			shapeless: f.Tag.Get("fanfold") == "shapeless",
+		})
 	}
-	above = append(above, t)
-	for i := range t.NumField() {
-		f := t.Field(i)
-		tag := f.Tag.Get("json")
-		if tag == "-" {
-			continue
-		}
-		name, rest, _ := strings.Cut(tag, ",")
-		options := strings.Split(rest, ",")
-		if c.exact {
-			name = effectiveName(name)
-		}
-		inner, pointed := f.Type, false
-		if inner.Kind() == reflect.Pointer {
-			inner, pointed = inner.Elem(), true
-		}
-		at := append(slices.Clip(index), i)
-		embedded := (f.Anonymous || c.exact && f.IsExported() && flattens(options)) && inner.Kind() == reflect.Struct
-		if embedded && name == "" && (f.IsExported() || !pointed || c.exact) {
-			c.collect(inner, at, direct && !pointed, above)
-			continue
-		}
-		if !f.IsExported() && !(embedded && c.exact) {
-			continue
-		}
-		field := Field{
-			Name: name, GoName: f.Name, Type: f.Type, Index: at, Direct: direct,
-			Quoted:   slices.Contains(options, "string") && quotable(f.Type),
-			Optional: slices.Contains(options, "omitzero") || slices.Contains(options, "omitempty") && f.Type.Kind() != reflect.Struct,
-			tagged:   name != "", shapeless: f.Tag.Get("fanfold") == "shapeless",
-		}
-		if name == "" {
-			field.Name = f.Name
-		}
-		c.all = append(c.all, field)
-	}
+	return fields
 }
 
 // quotable reports whether encoding/json honors the string option for a field of type t.

@@ -5,9 +5,10 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // encoding/json reads a document twice, a byte at a time, which takes a third of the CPU time of a
@@ -167,7 +168,7 @@ func decodeMap(s *scanner, v reflect.Value, elem plainDecoder) bool {
 // pointer, or embeds by a tag. Members and encoding/json can then disagree about some names.
 func embedsDeeply(t reflect.Type, level int) bool {
 	for f := range t.Fields() {
-		if flattens(strings.Split(f.Tag.Get("json"), ",")[1:]) {
+		if structfield.ParseTag(f.Tag).Embeds() {
 			return true
 		}
 		if k := f.Type.Kind(); f.Anonymous && (k == reflect.Pointer || k == reflect.Struct && (level == 2 || embedsDeeply(f.Type, level+1))) {

@@ -126,7 +126,7 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 		fmt.Fprintf(b, "^%d", len(above)-i)
 		return
 	}
-	fields := slices.DeleteFunc(fieldsOf(t, false), func(f Field) bool { return f.shapeless })
+	fields := slices.DeleteFunc(fieldsOf(t, shapeRules), func(f Field) bool { return f.shapeless })
 	slices.SortFunc(fields, func(x, y Field) int { return strings.Compare(x.Name, y.Name) })
 	b.WriteByte('{')
 	for i, f := range fields {

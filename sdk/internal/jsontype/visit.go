@@ -3,6 +3,8 @@ package jsontype
 import (
 	"encoding/json"
 	"reflect"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Visit calls found for each T that is part of a value's JSON. It does not look inside interfaces
@@ -22,7 +24,7 @@ type walker struct {
 }
 
 func isEncoded(f reflect.StructField) bool {
-	return (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-"
+	return (f.IsExported() || f.Anonymous) && !structfield.IsSkipped(f)
 }
 
 func (w *walker) mayContain(t reflect.Type) (may bool) {

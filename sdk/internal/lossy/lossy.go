@@ -6,8 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"strings"
 	"sync"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Check reports why values of t lose their data in JSON, or cannot be decoded from it. It returns
@@ -70,7 +71,7 @@ func checkFields(t reflect.Type, path string, seen map[reflect.Type]bool) error 
 		f := t.Field(i)
 		var err error
 		switch inner := embedded(f); {
-		case f.Tag.Get("json") == "-":
+		case structfield.IsSkipped(f):
 		case inner != nil: // an embedded mutex, for example, is not data
 			if !seen[inner] && !hidesAll(inner) {
 				seen[inner] = true
@@ -100,7 +101,7 @@ func countFields(t reflect.Type, seen map[reflect.Type]bool) (exported, hidden i
 	for i := range t.NumField() {
 		f := t.Field(i)
 		switch inner := embedded(f); {
-		case f.Tag.Get("json") == "-", f.Name == "_":
+		case structfield.IsSkipped(f), f.Name == "_":
 		case inner != nil:
 			e, h := countFields(inner, seen)
 			exported, hidden = exported+e, hidden+h
@@ -115,14 +116,10 @@ func countFields(t reflect.Type, seen map[reflect.Type]bool) (exported, hidden i
 
 // embedded returns the struct whose fields JSON promotes in place of f, or nil.
 func embedded(f reflect.StructField) reflect.Type {
-	t := f.Type
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
+	if field := structfield.Of(f); field.Promotes() {
+		return field.Struct()
 	}
-	if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous || name != "" || t.Kind() != reflect.Struct {
-		return nil
-	}
-	return t
+	return nil
 }
 
 func validKey(t reflect.Type) bool {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"reflect"
 	"strings"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Unexported lists the unexported fields that values of t lose in JSON, as Type.field. It leaves
@@ -24,7 +26,7 @@ func Unexported(t reflect.Type) (fields []string) {
 		case reflect.Struct:
 			for i := range t.NumField() {
 				switch f := t.Field(i); {
-				case f.Tag.Get("json") == "-" || f.Name == "_":
+				case structfield.IsSkipped(f) || f.Name == "_":
 				case f.IsExported() || embedded(f) != nil:
 					visit(f.Type)
 				case HoldsData(t, f):
@@ -39,7 +41,7 @@ func Unexported(t reflect.Type) (fields []string) {
 
 // HoldsData reports whether a field of a struct may hold data, by the rules of [Unexported].
 func HoldsData(owner reflect.Type, f reflect.StructField) bool {
-	return f.Tag.Get("json") != "-" && f.Name != "_" && isData(f.Type) && (f.IsExported() || !isMessage(owner))
+	return !structfield.IsSkipped(f) && f.Name != "_" && isData(f.Type) && (f.IsExported() || !isMessage(owner))
 }
 
 func isData(t reflect.Type) bool {

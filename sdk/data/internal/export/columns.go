@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Text formats a value as a cell.
@@ -74,7 +75,7 @@ func Divide(all []format.Field, by []string, textOf func(reflect.Type) Text) (*C
 func structOf(columns []format.Field) reflect.Type {
 	fields := make([]reflect.StructField, len(columns))
 	for i, c := range columns {
-		_, options, _ := strings.Cut(c.Tag.Get("json"), ",")
+		options := structfield.ParseTag(c.Tag).Options
 		// Of two tags with one key, the first counts.
 		tag := fmt.Sprintf("json:%q %s", strings.TrimSuffix(c.Name+","+options, ","), c.Tag)
 		fields[i] = reflect.StructField{Name: fmt.Sprint("Column", i), Type: c.Type, Tag: reflect.StructTag(tag)}

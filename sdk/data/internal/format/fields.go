@@ -1,13 +1,16 @@
 package format
 
 import (
-	"cmp"
+	"encoding"
+	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"unicode"
 	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Field is a struct field that corresponds to a column.
@@ -18,14 +21,13 @@ type Field struct {
 	Tag      reflect.StructTag
 	Optional bool // omitempty or omitzero: a file may lack the column
 	Quoted   bool // has the JSON option "string"
-	tagged   bool
 	// record is set if the path to the field passes through an embedded pointer. Otherwise offset
 	// is the field's offset in the record.
 	record reflect.Type
 	offset uintptr
 }
 
-// In returns the address of the field in a record. f must come from Fields.
+// In returns the address of the field in a record. f must come from Fields or Written.
 func (f *Field) In(record unsafe.Pointer) unsafe.Pointer {
 	if f.record != nil {
 		return f.behindPointer(record)
@@ -56,58 +58,63 @@ var fields sync.Map // reflect.Type to []Field
 func Fields(t reflect.Type) []Field {
 	known, ok := fields.Load(t)
 	if !ok {
-		known, _ = fields.LoadOrStore(t, visibleFields(t))
+		known, _ = fields.LoadOrStore(t, columnsFor(t, readRules.Select(t, structfield.Visible)))
 	}
 	return slices.Clone(known.([]Field))
 }
 
-func visibleFields(t reflect.Type) []Field {
-	all := appendFields(nil, t, nil, []reflect.Type{t})
-	var visible []Field
-	for i, f := range all {
-		hidden := false
-		for j, other := range all {
-			if depth := cmp.Compare(len(other.Index), len(f.Index)); i != j && other.Name == f.Name {
-				hidden = hidden || depth < 0 || depth == 0 && (other.tagged || !f.tagged)
-			}
+// readRules accept more names than encoding/json does, such as "Price (€)". An embedded struct
+// without exported fields, such as time.Time, is a column of its own.
+var readRules = structfield.Rules{
+	Name: func(name string) string {
+		if strings.ContainsFunc(name, unicode.IsControl) {
+			return ""
 		}
-		if !hidden {
-			f.locate(t)
-			visible = append(visible, f)
-		}
-	}
-	return visible
+		return name
+	},
+	Flatten: func(f structfield.Field) bool { return f.Promotes() && (!f.IsExported() || !Opaque(f.Struct())) },
 }
 
-func appendFields(all []Field, t reflect.Type, at []int, parents []reflect.Type) []Field {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		inner := indirect(f.Type)
-		embedded := f.Anonymous && inner.Kind() == reflect.Struct
-		tag := f.Tag.Get("json")
-		if tag == "-" || !f.IsExported() && !embedded {
-			continue
+// writeRules make one column of an embedded pointer, and of an embedded struct with a marshaler.
+var writeRules = structfield.Rules{
+	Flatten:      func(f structfield.Field) bool { return f.Promotes() && !f.IsPointer() && !HasMarshaler(f.Type) },
+	ExportedOnly: true,
+}
+
+// Written returns the fields of a struct that are columns of an export. They include hidden fields,
+// so names may repeat.
+func Written(t reflect.Type) []Field {
+	columns := columnsFor(t, writeRules.Select(t, structfield.Visible, structfield.Hidden))
+	return slices.DeleteFunc(columns, func(f Field) bool { return f.Name == "-" })
+}
+
+func columnsFor(record reflect.Type, selected []structfield.Field) (columns []Field) {
+	for _, f := range selected {
+		column := Field{
+			Name: f.EncodedName(), Index: f.Index, Type: f.Type, Tag: f.Tag,
+			Optional: f.JSON.Has("omitempty") || f.JSON.Has("omitzero"),
+			Quoted:   f.JSON.Has("string"),
 		}
-		name, rest, _ := strings.Cut(tag, ",")
-		if strings.ContainsFunc(name, unicode.IsControl) {
-			name = ""
-		}
-		index := append(slices.Clip(at), i)
-		// An embedded struct without exported fields, such as time.Time, is a column of its own.
-		if embedded && name == "" && (!f.IsExported() || !Opaque(inner)) {
-			if !slices.Contains(parents, inner) {
-				all = appendFields(all, inner, index, append(slices.Clip(parents), inner))
-			}
-			continue
-		}
-		options := strings.Split(rest, ",")
-		all = append(all, Field{
-			Name: cmp.Or(name, f.Name), Index: index, Type: f.Type, Tag: f.Tag, tagged: name != "",
-			Optional: slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero"),
-			Quoted:   slices.Contains(options, "string"),
-		})
+		column.locate(record)
+		columns = append(columns, column)
 	}
-	return all
+	return columns
+}
+
+// isWithin reports whether the field at index is the one at outer, or a part of it.
+func isWithin(index, outer []int) bool {
+	return len(index) >= len(outer) && slices.Equal(index[:len(outer)], outer)
+}
+
+// IsJSONMarshaler reports whether t or *t implements json.Marshaler.
+func IsJSONMarshaler(t reflect.Type) bool {
+	marshaler := reflect.TypeFor[json.Marshaler]()
+	return t.Implements(marshaler) || reflect.PointerTo(t).Implements(marshaler)
+}
+
+// HasMarshaler reports whether t or *t has a JSON or text marshaler.
+func HasMarshaler(t reflect.Type) bool {
+	return IsJSONMarshaler(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
 // Opaque reports whether t is a struct that has fields and exports none.

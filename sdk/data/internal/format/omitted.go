@@ -1,12 +1,12 @@
 package format
 
 import (
-	"cmp"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 // Omitted is a field with data that an encoding leaves out, although no tag asks for that.
@@ -19,31 +19,27 @@ type Omitted struct {
 
 // OmittedFrom returns the fields of a struct that are not among the carried ones.
 func OmittedFrom(t reflect.Type, carried []Field) (omitted []Omitted) {
-	var visit func(at []int, parents []reflect.Type)
-	visit = func(at []int, parents []reflect.Type) {
-		owner := parents[len(parents)-1]
-		for f := range owner.Fields() {
-			index := slices.Concat(at, f.Index)
-			below := slices.IndexFunc(carried, func(c Field) bool {
-				return len(c.Index) >= len(index) && slices.Equal(c.Index[:len(index)], index)
+	isLeft := func(f structfield.Field) bool {
+		return lossy.HoldsData(f.Owner, f.StructField) && !Covers(carried, f.Index)
+	}
+	rules := structfield.Rules{Flatten: func(f structfield.Field) bool {
+		partlyCarried := slices.ContainsFunc(carried, func(c Field) bool { return isWithin(c.Index, f.Index) })
+		embedded := f.Anonymous && !Opaque(f.Struct())
+		return isLeft(f) && (partlyCarried || embedded)
+	}}
+	for _, f := range rules.Walk(t) {
+		if f.Status != structfield.Flattened && isLeft(f) {
+			omitted = append(omitted, Omitted{
+				Name: f.EncodedName(), Path: PathOf(t, f.Index), Index: f.Index, Reason: whyOmitted(t, f.Index),
 			})
-			inner := indirect(f.Type)
-			switch {
-			case !lossy.HoldsData(owner, f), below >= 0 && len(carried[below].Index) == len(index):
-			case below >= 0, f.Anonymous && inner.Kind() == reflect.Struct && !Opaque(inner):
-				if !slices.Contains(parents, inner) {
-					visit(index, append(slices.Clip(parents), inner))
-				}
-			default:
-				name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-				omitted = append(omitted, Omitted{
-					Name: cmp.Or(name, f.Name), Path: PathOf(t, index), Index: index, Reason: whyOmitted(t, index),
-				})
-			}
 		}
 	}
-	visit(nil, []reflect.Type{t})
 	return omitted
+}
+
+// Covers reports whether the field at index is one of the fields, or a part of one.
+func Covers(fields []Field, index []int) bool {
+	return slices.ContainsFunc(fields, func(f Field) bool { return isWithin(index, f.Index) })
 }
 
 func whyOmitted(t reflect.Type, index []int) string {

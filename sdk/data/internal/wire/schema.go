@@ -13,7 +13,6 @@
 package wire
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -25,6 +24,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
 
 type kind int
@@ -168,16 +168,12 @@ func (c compiler) fieldsOf(t reflect.Type) (fields []field, _ error) {
 func Stores(f reflect.StructField) bool { return storedName(f) != "" }
 
 // storedName returns the name of a field in the schema, or "" if it is not stored.
-func storedName(f reflect.StructField) string {
-	tag, inner := f.Tag.Get("json"), f.Type
-	if inner.Kind() == reflect.Pointer {
-		inner = inner.Elem()
-	}
-	name, _, _ := strings.Cut(tag, ",")
-	embedded := f.Anonymous && name == "" && inner.Kind() == reflect.Struct && !marshals(inner)
-	name = url.QueryEscape(cmp.Or(name, f.Name))
+func storedName(declared reflect.StructField) string {
+	f := structfield.Of(declared)
+	embedded := f.Promotes() && !marshals(f.Struct())
+	name := url.QueryEscape(f.EncodedName())
 	switch {
-	case tag == "-", f.Name == "_", embedded && format.Opaque(inner): // such as a mutex
+	case f.JSON.Skipped, f.Name == "_", embedded && format.Opaque(f.Struct()): // such as a mutex
 		return ""
 	case embedded:
 		return "@" + name
