@@ -10,6 +10,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -113,6 +115,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	if p.combines() && !isFlat(p.values.typ) {
 		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
 	}
+	if readsExportedColumns(p.input) {
+		fmt.Fprintln(to, "embedded columns") // release 0.6 may have cached rows that lack them
+	}
 	for _, bound := range d.Bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}
@@ -125,6 +130,20 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 		return "", err
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
+}
+
+// readsExportedColumns reports whether a record has embedded pointers or hidden fields. It also
+// looks at the fields, which in a join are the records of the two sides.
+func readsExportedColumns(record reflect.Type) bool {
+	if record == nil {
+		return false
+	}
+	var sides []format.Field
+	if record.Kind() == reflect.Struct {
+		sides = format.Fields(record)
+	}
+	return format.WritesOtherColumns(record) ||
+		slices.ContainsFunc(sides, func(f format.Field) bool { return format.WritesOtherColumns(f.Type) })
 }
 
 // hash writes everything that a mapper can observe of the piece to the hash.

@@ -57,7 +57,35 @@ func fieldsOf(t reflect.Type) []format.Field {
 			fields = append(fields, format.Field{Name: f.Name, Index: f.Index, Type: f.Type, Tag: f.Tag})
 		}
 	}
-	return slices.DeleteFunc(fields, func(f format.Field) bool { return f.Tag.Get("parquet") == "-" })
+	return slices.DeleteFunc(fields, isSkipped)
+}
+
+func isSkipped(f format.Field) bool { return f.Tag.Get("parquet") == "-" }
+
+// chooseFields returns the fields that a group fills. An export writes an embedded pointer of its
+// rows as a column, and flattens those further down.
+func (r *reader) chooseFields(n *node, t reflect.Type) []format.Field {
+	if n != r.root {
+		return fieldsOf(t)
+	}
+	header := format.Header{
+		Fills: func(f format.Field) bool {
+			column, err := n.child(tagOf(f).name)
+			return column != nil || err != nil || r.partition.Find(tagOf(f).name) != nil
+		},
+		HasWhole: func(f format.Field) bool {
+			tag := tagOf(f)
+			mayBeLeaf := tag.json || !format.IsEmbedded(t, f)
+			return slices.ContainsFunc(n.children, func(c *node) bool {
+				return c.name == tag.name && (mayBeLeaf || c.kind == kindStruct)
+			})
+		},
+	}
+	fields, unused := header.Choose(t, fieldsOf(t))
+	for _, whole := range unused {
+		r.unread = append(r.unread, format.UnusedColumn(t, whole))
+	}
+	return slices.DeleteFunc(fields, isSkipped)
 }
 
 func (r *reader) compileRecord(t reflect.Type) (decoder, error) {
@@ -94,8 +122,10 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 	if format.Opaque(t) {
 		return nil, fmt.Errorf("%s cannot be read into %v, which has no exported fields", cmp.Or(n.path, "a row"), t)
 	}
+	fields := r.chooseFields(n, t)
 	for _, f := range format.Unreadable(t) {
-		if column, err := n.child(f.Name); column != nil || err != nil {
+		column, err := n.child(f.Name)
+		if inFile := column != nil || err != nil; inFile && !format.Covers(fields, f.Index) {
 			r.unread = append(r.unread, f)
 		}
 	}
@@ -106,7 +136,7 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 	var steps []step
 	var missing []string
 	first := len(r.cursors)
-	for _, f := range fieldsOf(t) {
+	for _, f := range fields {
 		tag := tagOf(f)
 		decode, err := r.compileField(n, f.Type, tag)
 		offset, direct := offsetIn(t, f.Index)

@@ -70,8 +70,10 @@ func PathOf(t reflect.Type, index []int) string {
 }
 
 // Unreadable returns the fields of a struct whose columns, if a file has them, reach no field at all.
-func Unreadable(t reflect.Type) []Omitted {
-	fields := Fields(t)
+func Unreadable(t reflect.Type) []Omitted { return UnreadableBeside(t, Fields(t)) }
+
+// UnreadableBeside is like Unreadable, for a reader that has chosen other fields than Fields.
+func UnreadableBeside(t reflect.Type, fields []Field) []Omitted {
 	return slices.DeleteFunc(OmittedFrom(t, fields), func(o Omitted) bool {
 		return slices.ContainsFunc(fields, func(f Field) bool { return strings.EqualFold(f.Name, o.Name) })
 	})

@@ -76,6 +76,19 @@ type (
 		Person
 		Product
 	}
+	Contact struct {
+		Email string `json:",omitempty"`
+	}
+	lead struct {
+		Day string
+		*Contact
+		*Person
+	}
+	// subscriber has as many columns in an export as it has fields.
+	subscriber struct {
+		Day string
+		*Contact
+	}
 )
 
 // sample is a value with one awkward field. It must arrive intact and without a notice, except at the
@@ -120,8 +133,15 @@ func TestValues_ArriveIntactOrTheJobNamesTheField(t *testing.T) {
 	})
 	cross(t, []sample[joined]{{
 		field: "Product.ID", value: joined{"1", Person{1, 2}, Product{3, 4}},
-		noticed: viaJSON + "|jsonl|csv", failed: "parquet|rows|txt",
+		noticed: viaJSON + "|jsonl", failed: "parquet|rows|txt",
 	}})
+	cross(t, []sample[lead]{
+		{field: "Contact", value: lead{"1", &Contact{"a@b"}, &Person{1, 2}}, failed: "by day|txt"},
+		{field: "Contact", value: lead{Day: "1", Contact: &Contact{"a@b"}}, failed: "by day|txt"},
+	})
+	cross(t, []sample[subscriber]{
+		{field: "Contact", value: subscriber{"1", &Contact{"a@b"}}, noticed: "txt", failed: "by day"},
+	})
 }
 
 var equality = cmp.Options{

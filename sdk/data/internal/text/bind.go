@@ -14,7 +14,9 @@ import (
 // binding maps the columns of a file to the fields of a record type.
 type binding struct {
 	names       []string
-	columns     []column // those that are read
+	columns     []column       // those that are read
+	fields      []format.Field // of a struct, as chosen for this file
+	strict      bool           // repeated names are an error
 	asMap       bool
 	unnamed     []int    // columns that a map cannot hold, so they must be empty
 	duplicates  []string // names that are read and appear more than once
@@ -87,11 +89,11 @@ func (c *CSV) readMap(record unsafe.Pointer) error {
 type HeaderError struct{ error }
 
 func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
-	b := &binding{names: c.names}
+	b := &binding{names: c.names, strict: c.Decoder.StrictHeader}
 	switch {
 	case record.Kind() == reflect.Struct:
 		err = b.bindStruct(c.source.Name(), record)
-		c.Decoder.Unread = slices.DeleteFunc(format.Unreadable(record), func(f format.Omitted) bool {
+		c.Decoder.Unread = slices.DeleteFunc(format.UnreadableBeside(record, b.fields), func(f format.Omitted) bool {
 			return len(b.find(f.Name)) == 0
 		})
 	case !record.ConvertibleTo(textMap):
@@ -154,16 +156,25 @@ func (b *binding) bindStruct(path string, record reflect.Type) error {
 				b.names = append(b.names, f.Name)
 			}
 		}
+		b.watchPositions(record)
+	} else {
+		fields = b.chooseFields(path, record)
 	}
-	b.directories = directoriesOf(path, record, func(name string) bool { return len(b.find(name)) > 0 })
+	repeated := b.bindRepeated(record)
+	b.fields = slices.Concat(fields, repeated)
+	b.directories = directoriesOf(path, record, func(name string) bool {
+		replaced := !slices.ContainsFunc(fields, func(f format.Field) bool { return f.Name == name })
+		return replaced || len(b.find(name)) > 0
+	})
 	var missing, optional []string
 	for _, f := range fields {
 		switch found := b.find(f.Name); {
+		case format.Covers(repeated, f.Index):
 		case len(found) > 1:
 			b.duplicates = append(b.duplicates, f.Name)
 			fallthrough
 		case len(found) == 1:
-			b.columns = append(b.columns, column{found[0], f, format.CellOf(f.Type)})
+			b.columns = append(b.columns, column{found[0], f, cellOf(record, f)})
 		case b.directories.has(f.Name):
 		case f.Optional:
 			optional = append(optional, f.Name)
@@ -171,7 +182,7 @@ func (b *binding) bindStruct(path string, record reflect.Type) error {
 			missing = append(missing, f.Name)
 		}
 	}
-	if len(optional) == len(fields) { // every record would be empty
+	if len(optional) == len(fields) && len(repeated) == 0 { // every record would be empty
 		missing = optional
 	}
 	if len(missing) > 0 {
