@@ -8,8 +8,8 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 // codec is a typed view of the untypedCodec for keys or values of type T. It holds no logic, so
@@ -19,16 +19,16 @@ type codec[T any] struct{ untyped *untypedCodec }
 func (c codec[T]) read(from []byte, v *T) error { return c.untyped.read(from, unsafe.Pointer(v)) }
 
 // untypedCodec encodes the values of one Go type. Numbers, strings and some lists, which most jobs
-// emit, have compact "short forms". All other types are composite, and are encoded by package wire.
+// emit, have compact "short forms". All other types are composite, and are encoded by package rowcodec.
 type untypedCodec struct {
 	typ reflect.Type
 	// The argument v of append and read must point to a value of type typ.
 	append func(to []byte, v unsafe.Pointer) ([]byte, error)
 	read   func(from []byte, v unsafe.Pointer) error
 
-	composite *wire.Type // nil for the short forms
-	schema    string     // empty for the short forms
-	err       error      // set if the type cannot be stored
+	composite *rowcodec.Type // nil for the short forms
+	schema    string         // empty for the short forms
+	err       error          // set if the type cannot be stored
 }
 
 // keyCodec returns an order-preserving codec: the encoded keys sort as cmp.Compare sorts the keys,
@@ -67,14 +67,14 @@ func newKeyCodec(t reflect.Type) *untypedCodec {
 	case kind == reflect.String:
 		return textCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
-		return fixed(t, func(v unsafe.Pointer) uint64 { return uint64(wire.Signed(v, size)) ^ 1<<63 },
+		return fixed(t, func(v unsafe.Pointer) uint64 { return uint64(rowcodec.Signed(v, size)) ^ 1<<63 },
 			func(u uint64, v unsafe.Pointer) error { return setSigned(v, t, size, int64(u^1<<63)) })
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
-		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.Unsigned(v, size) },
+		return fixed(t, func(v unsafe.Pointer) uint64 { return rowcodec.Unsigned(v, size) },
 			func(u uint64, v unsafe.Pointer) error { return setUnsigned(v, t, size, u) })
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.OrderedBits(float(v, size)) },
-			func(u uint64, v unsafe.Pointer) error { setFloat(v, size, wire.FromOrderedBits(u)); return nil })
+		return fixed(t, func(v unsafe.Pointer) uint64 { return rowcodec.OrderedBits(float(v, size)) },
+			func(u uint64, v unsafe.Pointer) error { setFloat(v, size, rowcodec.FromOrderedBits(u)); return nil })
 	}
 	return compositeKeys(t)
 }
@@ -83,7 +83,7 @@ func newKeyCodec(t reflect.Type) *untypedCodec {
 // needs an end for that.
 func (c *untypedCodec) appendDelimited(to []byte, key unsafe.Pointer) ([]byte, error) {
 	if c.typ.Kind() == reflect.String {
-		return wire.AppendTerminated(to, *(*string)(key)), nil
+		return rowcodec.AppendTerminated(to, *(*string)(key)), nil
 	}
 	return c.append(to, key)
 }
@@ -91,7 +91,7 @@ func (c *untypedCodec) appendDelimited(to []byte, key unsafe.Pointer) ([]byte, e
 // undelimited returns the usual encoding of a key from appendDelimited.
 func (c *untypedCodec) undelimited(key []byte) []byte {
 	if c.typ.Kind() == reflect.String {
-		return wire.ReadTerminated(key)
+		return rowcodec.ReadTerminated(key)
 	}
 	return key
 }
@@ -113,7 +113,7 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 		return &untypedCodec{
 			typ: t,
 			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
-				return binary.AppendVarint(to, wire.Signed(v, size)), nil
+				return binary.AppendVarint(to, rowcodec.Signed(v, size)), nil
 			},
 			read: func(from []byte, v unsafe.Pointer) error {
 				i, n := binary.Varint(from)
@@ -127,7 +127,7 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 		return &untypedCodec{
 			typ: t,
 			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
-				return binary.AppendUvarint(to, wire.Unsigned(v, size)), nil
+				return binary.AppendUvarint(to, rowcodec.Unsigned(v, size)), nil
 			},
 			read: func(from []byte, v unsafe.Pointer) error {
 				u, n := binary.Uvarint(from)
@@ -329,16 +329,16 @@ func checkVarint(n int, from []byte) error {
 
 func setSigned(v unsafe.Pointer, t reflect.Type, size uintptr, i int64) error {
 	format.StoreInteger(v, size, uint64(i))
-	if size < 8 && wire.Signed(v, size) != i {
-		return wire.OutOfRange(i, t)
+	if size < 8 && rowcodec.Signed(v, size) != i {
+		return rowcodec.OutOfRange(i, t)
 	}
 	return nil
 }
 
 func setUnsigned(v unsafe.Pointer, t reflect.Type, size uintptr, u uint64) error {
 	format.StoreInteger(v, size, u)
-	if size < 8 && wire.Unsigned(v, size) != u {
-		return wire.OutOfRange(u, t)
+	if size < 8 && rowcodec.Unsigned(v, size) != u {
+		return rowcodec.OutOfRange(u, t)
 	}
 	return nil
 }

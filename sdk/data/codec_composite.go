@@ -6,12 +6,12 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 )
 
 // compositeKeys returns the codec of a key type that is not a string or a number.
 func compositeKeys(t reflect.Type) *untypedCodec {
-	w, err := wire.CompileKey(t)
+	w, err := rowcodec.CompileKey(t)
 	if err != nil {
 		return failing(t, fmt.Errorf("invalid key type: %w", err))
 	}
@@ -20,7 +20,7 @@ func compositeKeys(t reflect.Type) *untypedCodec {
 
 // compositeValues returns the codec of a value type that has no short form.
 func compositeValues(t reflect.Type) *untypedCodec {
-	w, err := wire.Compile(t)
+	w, err := rowcodec.Compile(t)
 	if err != nil {
 		return failing(t, fmt.Errorf("invalid value type: %w", err))
 	}

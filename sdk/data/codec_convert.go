@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 // rowTypes names the encodings of a file's keys and values, like the same fields of Stored. A Part
@@ -136,7 +136,7 @@ func (c conversion) fromDocuments() rewrite {
 	}
 }
 
-// fromShortForm first gives a value the encoding of package wire, so that a number converts by the
+// fromShortForm first gives a value the encoding of package rowcodec, so that a number converts by the
 // same rules on its own and in a struct.
 func (c conversion) fromShortForm(from *untypedCodec) (rewrite, error) {
 	composite := compositeValues(from.typ)
@@ -156,7 +156,7 @@ func (c conversion) fromShortForm(from *untypedCodec) (rewrite, error) {
 
 // fromSchema converts through JSON, which matches fields by name.
 func (c conversion) fromSchema(schema string) (rewrite, error) {
-	from, err := wire.Parse(schema)
+	from, err := rowcodec.Parse(schema)
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
@@ -148,7 +148,7 @@ func FuzzCodecs(f *testing.F) {
 func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
 	var got, again T
 	err := c.read(b, &got)
-	if errors.Is(err, spill.ErrDamaged) || errors.Is(err, wire.ErrRange) {
+	if errors.Is(err, spill.ErrDamaged) || errors.Is(err, rowcodec.ErrRange) {
 		return
 	}
 	written, writeErr := c.append(nil, &got)

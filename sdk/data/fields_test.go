@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -81,10 +81,10 @@ func pinnedTypes() []reflect.Type {
 func describeFields(t reflect.Type) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "shape %s %s\n", jsontype.Shape(t), jsontype.Fingerprint(t, t))
-	if schema, err := wire.Compile(t); err == nil {
+	if schema, err := rowcodec.Compile(t); err == nil {
 		fmt.Fprintf(&b, "\tvalue %s\n", schema)
 	}
-	if schema, err := wire.CompileKey(t); err == nil {
+	if schema, err := rowcodec.CompileKey(t); err == nil {
 		fmt.Fprintf(&b, "\tkey %s\n", schema)
 	}
 	row := reflect.StructOf([]reflect.StructField{

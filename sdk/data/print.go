@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 // Values of Stored.KeyType and ValueType besides Go's names for the types with a short form.
@@ -157,11 +157,11 @@ var shortForms = map[string]func(column string) columnPrinter{
 // printerFor returns the printer for a Stored.KeyType or ValueType. column is "key" or "value".
 func printerFor(name, column string) (columnPrinter, error) {
 	if schema, ok := strings.CutPrefix(name, schemaType); ok {
-		t, err := wire.Parse(schema)
+		t, err := rowcodec.Parse(schema)
 		if err != nil {
 			return columnPrinter{}, err
 		}
-		p := wire.Printer{Type: t, Key: column == "key"}
+		p := rowcodec.Printer{Type: t, Key: column == "key"}
 		return columnPrinter{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
 	}
 	switch {
@@ -179,7 +179,7 @@ func printerFor(name, column string) (columnPrinter, error) {
 		return columnPrinter{
 			columns: []string{column},
 			cells: func(to []string, doc []byte) ([]string, error) {
-				text, err := wire.Cell(doc)
+				text, err := rowcodec.Cell(doc)
 				return append(to, text), cmp.Or(checkJSON(doc), err)
 			},
 			json: func(to, doc []byte) ([]byte, error) { return append(to, doc...), checkJSON(doc) },
@@ -226,7 +226,7 @@ func shortForm[T any](column string) columnPrinter {
 				return to, err
 			}
 			if current.CanFloat() {
-				return wire.AppendNumber(to, current.Float(), current.Type().Bits()), nil
+				return rowcodec.AppendNumber(to, current.Float(), current.Type().Bits()), nil
 			}
 			doc, err := json.Marshal(v)
 			return append(to, doc...), err

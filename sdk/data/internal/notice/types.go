@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -19,7 +19,7 @@ func (p place) marshals() bool {
 	case t.Kind() == reflect.Pointer, t.Kind() == reflect.Interface:
 		return false
 	case p.medium == Stored:
-		return wire.UsesMethods(t)
+		return rowcodec.UsesMethods(t)
 	case p.copied && p.medium != Parquet:
 		return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 	}
@@ -31,7 +31,7 @@ func (p place) carried() (fields []format.Field) {
 	switch p.medium {
 	case Stored:
 		for f := range p.typ.Fields() {
-			if wire.Stores(f) {
+			if rowcodec.Stores(f) {
 				fields = append(fields, format.Field{Index: f.Index, Type: f.Type})
 			}
 		}
@@ -102,7 +102,7 @@ func comparesIdentity(t reflect.Type) (how string) {
 // NullTest returns a function that reports whether a key, or a part of it, is a nil pointer or a null
 // of database/sql. It returns nil for a type that cannot be null.
 func NullTest(t reflect.Type) func(key reflect.Value) bool {
-	if _, err := wire.CompileKey(t); err != nil || wire.UsesMethods(t) {
+	if _, err := rowcodec.CompileKey(t); err != nil || rowcodec.UsesMethods(t) {
 		return nil
 	}
 	var tests []func(reflect.Value) bool

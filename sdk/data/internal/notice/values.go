@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
-	"github.com/fanfold/fanfold/sdk/data/internal/wire"
+	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 )
 
 // Medium is an encoding of values.
@@ -16,7 +16,7 @@ type Medium int
 
 // The media. All but Decoded describe values that are being written.
 const (
-	Stored  Medium = iota // package wire
+	Stored  Medium = iota // package rowcodec
 	JSON                  // encoding/json
 	Lines                 // a cell between tabs
 	CSV                   // a cell that data.CSV may read again
@@ -94,7 +94,7 @@ func (c compiler) compile(p place) Check {
 	case p.medium == Parquet && t == timeType:
 		return c.when(hasNanoseconds, p.name+` is cut to microseconds: tag it parquet:",timestamp(nanosecond)"`)
 	case p.medium == Stored && (t.Kind() == reflect.Interface || t == reflect.TypeFor[map[string]any]()):
-		changes := func(v reflect.Value) bool { return !wire.KeepsTypes(v.Interface()) }
+		changes := func(v reflect.Value) bool { return !rowcodec.KeepsTypes(v.Interface()) }
 		return c.when(changes, p.name+" holds a type that comes back as decoded JSON: use a concrete type, not any")
 	case p.marshals():
 		return c.promoted(p)

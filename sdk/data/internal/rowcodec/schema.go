@@ -1,4 +1,4 @@
-// Package wire is the binary encoding of composite keys and values in map-reduce files.
+// Package rowcodec is the binary encoding of composite keys and values in map-reduce files.
 //
 // The encoding has no field names, so each file records a schema of its values:
 //
@@ -10,7 +10,7 @@
 //	^N             the enclosing type at depth N, for a type that contains itself
 //
 // A reader whose type has another schema converts the values through JSON, by field name.
-package wire
+package rowcodec
 
 import (
 	"encoding"
