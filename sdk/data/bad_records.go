@@ -101,7 +101,7 @@ func (s *skipper) abort() {
 
 // gatherSkipped concatenates the bad records of all runs into a file with the given name, and
 // enforces the job's limit.
-func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run, name string) (all recordCounts, err error) {
+func gatherSkipped(ctx context.Context, blobs Store, w workspace, runs []run, name string) (all recordCounts, err error) {
 	limit := w.Bad
 	var files []string
 	for _, r := range runs {
@@ -116,7 +116,7 @@ func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run, na
 		return recordCounts{}, nil
 	}
 	all.File = name
-	if err = concatenate(ctx, store, name, files); errors.Is(err, fs.ErrNotExist) && exists(ctx, store, name) == nil {
+	if err = concatenate(ctx, blobs, name, files); errors.Is(err, fs.ErrNotExist) && exists(ctx, blobs, name) == nil {
 		err = nil // an earlier attempt has written it, and deleted the temporary files
 	}
 	if err != nil {

@@ -63,7 +63,7 @@ func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*She
 	s := newShelf(store, name, reuse)
 	doc, err := json.Marshal(s.reuse)
 	if err == nil {
-		err = write(ctx, store, s.dir+settingsFile, doc, false)
+		err = s.write(ctx, s.dir+settingsFile, doc)
 	}
 	if err == nil {
 		err = sweepShelves(ctx, store, time.Now())
@@ -134,7 +134,11 @@ func (s *Shelf) put(ctx context.Context, place string, note []byte) error {
 	if err != nil {
 		return err
 	}
-	return write(ctx, s.store, place, doc, false)
+	return s.write(ctx, place, doc)
+}
+
+func (s *Shelf) write(ctx context.Context, name string, doc []byte) error {
+	return writeWhole(ctx, s.store, name, doc, false)
 }
 
 // Get decodes a result's note into the pointer note. It returns false on a cache miss.

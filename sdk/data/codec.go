@@ -16,6 +16,7 @@ import (
 // that almost no code is compiled again for each T.
 type codec[T any] struct{ untyped *untypedCodec }
 
+// read decodes a key or a value.
 func (c codec[T]) read(from []byte, v *T) error { return c.untyped.read(from, unsafe.Pointer(v)) }
 
 // untypedCodec encodes the values of one Go type. Numbers, strings and some lists, which most jobs

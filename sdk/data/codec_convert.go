@@ -22,6 +22,7 @@ type rowTypes struct {
 	ValueType string `json:"value_type,omitempty" fanfold:"shapeless"`
 }
 
+// typesOf returns the names of the encodings of two codecs.
 func typesOf(keys, values *untypedCodec) rowTypes {
 	return rowTypes{KeyType: keys.typeName(), ValueType: values.typeName()}
 }

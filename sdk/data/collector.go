@@ -35,13 +35,16 @@ type collector[K comparable, V any] struct {
 }
 
 // newCollector returns a collector, which the caller must free. combine may be nil.
-func newCollector[K comparable, V any](p *program, d spill.Partitioner, combine func(a, b V) V) *collector[K, V] {
-	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: spill.NewBuffer(d), tables: p.tables, combine: combine}
-	c.textKeys = p.keys.typ.Kind() == reflect.String
-	if combine != nil && !isFlat(p.values.typ) {
+// tables holds the hash tables of earlier collectors with the same combiner.
+func newCollector[K comparable, V any](keys, values *untypedCodec, tables *sync.Pool, d spill.Partitioner,
+	combine func(a, b V) V,
+) *collector[K, V] {
+	c := &collector[K, V]{keys: keys, values: values, buffer: spill.NewBuffer(d), tables: tables, combine: combine}
+	c.textKeys = keys.typ.Kind() == reflect.String
+	if combine != nil && !isFlat(values.typ) {
 		c.buffer.Combiner = c
 	} else if combine != nil {
-		c.table, _ = p.tables.Get().(*combineTable[V])
+		c.table, _ = tables.Get().(*combineTable[V])
 		if c.table == nil {
 			c.table = newCombineTable(combine)
 		}
@@ -50,6 +53,16 @@ func newCollector[K comparable, V any](p *program, d spill.Partitioner, combine 
 	return c
 }
 
+// Group makes the collector sort grouped keys, which the given codec encodes.
+func (c *collector[K, V]) Group(keys *untypedCodec) {
+	c.buffer.Grouped = true
+	c.keys = keys
+}
+
+// Current returns where a record's value is while its key is encoded.
+func (c *collector[K, V]) Current() *V { return &c.value }
+
+// free releases the collector's memory and files.
 func (c *collector[K, V]) free() {
 	if c.table != nil {
 		c.table.reset()
@@ -59,6 +72,7 @@ func (c *collector[K, V]) free() {
 	c.memory.Release()
 }
 
+// emit adds a record.
 func (c *collector[K, V]) emit(k K, v V) {
 	if c.err != nil {
 		return

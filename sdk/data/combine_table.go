@@ -60,6 +60,7 @@ var (
 	headSeed = maphash.String(seed, "")
 )
 
+// newCombineTable returns an empty table.
 func newCombineTable[V any](combine func(a, b V) V) *combineTable[V] {
 	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12)}
 	t.reset()
@@ -84,6 +85,13 @@ func isFlat(t reflect.Type) bool {
 	}
 }
 
+// Size returns the bytes that the table uses.
+func (t *combineTable[V]) Size() int64 { return t.size }
+
+// Len returns the number of keys, without those that only pending records have.
+func (t *combineTable[V]) Len() int { return len(t.entries) }
+
+// reset empties the table, and keeps its memory.
 func (t *combineTable[V]) reset() {
 	clear(t.slots)
 	t.entries, t.keys = t.entries[:0], t.keys[:0]

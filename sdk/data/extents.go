@@ -78,10 +78,10 @@ func concurrently(n int, read func(i int) error) error {
 }
 
 // openExtents returns a merger over the earlier cursors and the extents, in that order.
-func openExtents(ctx context.Context, store Store, earlier []*spill.Cursor, all []extent, adapt adapter) (*spill.Merger, error) {
+func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt adapter) (*spill.Merger, error) {
 	cursors := make([]*spill.Cursor, len(all))
 	err := concurrently(len(all), func(i int) (err error) {
-		cursors[i], err = all[i].open(ctx, store)
+		cursors[i], err = all[i].open(ctx, blobs)
 		return err
 	})
 	if err != nil {

@@ -47,7 +47,7 @@ func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", f.Path, err), file.Close())
 	}
-	return &section{plain, closers{plain, file}}, nil
+	return &decompressed{plain, closers{plain, file}}, nil
 }
 
 func (f File) openRaw(ctx context.Context) (io.ReadCloser, error) {
@@ -60,11 +60,11 @@ func (f File) openRaw(ctx context.Context) (io.ReadCloser, error) {
 		return &verified{io.LimitReader(stream, in.Size()), stream, in}, nil
 	}
 	where, name := splitAddress(f.name())
-	store, err := openStore(where)
+	blobs, err := openStore(where)
 	if err != nil {
 		return nil, err
 	}
-	return store.Read(ctx, name, 0, -1)
+	return blobs.Read(ctx, name, 0, -1)
 }
 
 // verified reads an input to its planned size, and then checks that it has not changed.
@@ -140,4 +140,10 @@ func (f File) Bytes(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("read %s: %w", f.Path, err)
 	}
 	return all.Bytes(), nil
+}
+
+// decompressed is the content of a compressed file.
+type decompressed struct {
+	io.Reader
+	io.Closer
 }

@@ -68,7 +68,7 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	if err != nil {
 		return e, err
 	}
-	store, err := openStore(address)
+	blobs, err := openStore(address)
 	if err != nil {
 		return e, err
 	}
@@ -77,10 +77,10 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	days := max(1, int((min(cmp.Or(l.Keep, largeKeep), maxKeep)-1)/day)+1)
 	sum := sha256.Sum256(doc)
 	name := storefiles.LargeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
-	if err := write(ctx, store, name, doc, true); err != nil {
+	if err := writeWhole(ctx, blobs, name, doc, true); err != nil {
 		return e, fmt.Errorf("write a large value to the store: %w", err)
 	}
-	if err := l.sweep(ctx, store); err != nil {
+	if err := l.sweep(ctx, blobs); err != nil {
 		return e, fmt.Errorf("remove old values from the store: %w", err)
 	}
 	return sdk.Encoded{Codec: largeCodec, Key: address, Data: []byte(name)}, nil

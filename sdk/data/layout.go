@@ -37,9 +37,11 @@ const (
 // hasCells reports whether cellWriter writes the layout.
 func (l Layout) hasCells() bool { return l == AsLines || l == AsCSV || l == AsSpreadsheetCSV }
 
+// check returns an error unless this program can write the layout.
 func (l Layout) check() error {
 	if !l.hasCells() && l != AsJSONLines && format.OutputOf(string(l)) == nil {
-		return fmt.Errorf("there is no layout %q: use AsLines, AsCSV, AsJSONLines or the layout of package data/parquet", string(l))
+		return fmt.Errorf("there is no layout %q: use AsLines, AsCSV, AsJSONLines "+
+			"or the layout of package data/parquet", string(l))
 	}
 	return nil
 }
@@ -56,7 +58,7 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
 		documents.SetEscapeHTML(false)
-		if row.Field(0).Type == reflect.TypeFor[NoKey]() {
+		if isNoKey(row.Field(0).Type) {
 			return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Field(1).Addr().Interface()) }), nil
 		}
 		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil

@@ -124,7 +124,11 @@ func (in *Input) listConsistently(ctx context.Context) (listing, error) {
 		return l, err
 	}
 	for range attempts {
-		if err := checkMarkers(ctx, before); err != nil {
+		paths := make([]string, len(before))
+		for i, f := range before {
+			paths[i] = string(f.Name)
+		}
+		if err := checkMarkers(ctx, paths); err != nil {
 			return listing{}, err
 		}
 		l, err = in.listOnce(ctx)

@@ -139,10 +139,11 @@ type mapOutput interface {
 }
 
 func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Partitioner) mapOutput {
-	c := newCollector[K](p, d, f.combine)
+	c := newCollector[K](p.keys, p.values, p.tables, d, f.combine)
 	if f.order != nil {
-		c.buffer.Grouped, c.keys = true, p.runKeys()
-		c.keys.append = p.appendOrdered(f.order(&c.value))
+		keys := p.runKeys()
+		keys.append = p.appendOrdered(f.order(c.Current()))
+		c.Group(keys)
 	}
 	m.records = f.mapper(m, c.emit, &c.err)
 	return c

@@ -30,6 +30,7 @@ func (p *program) checked(notices *notice.Set) *program {
 	return &own
 }
 
+// checked returns a codec that reports what the values that it encodes lose.
 func (c *untypedCodec) checked(notices notice.Boundary) *untypedCodec {
 	if c.composite == nil {
 		return c

@@ -207,6 +207,7 @@ func (p *partition) table() *Stored {
 	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered, KeyType: p.KeyType, ValueType: p.ValueType}
 }
 
+// pathIn returns the address of a file in a directory or bucket.
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
 
 // validate checks the arguments of an export, and opens its destination.
@@ -319,12 +320,20 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 func (o *output) end(ctx context.Context, files []File, folder string) ([]File, error) {
 	d, err := o.open(folder)
 	if err == nil {
-		err = d.complete(ctx, files)
+		err = d.complete(ctx, sizesOf(files))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return files, write(ctx, d.store, successMarker, nil, true)
+	return files, writeWhole(ctx, d.store, successMarker, nil, true)
+}
+
+func sizesOf(files []File) map[string]int64 {
+	sizes := make(map[string]int64, len(files))
+	for _, f := range files {
+		sizes[f.Path] = f.Size
+	}
+	return sizes
 }
 
 // inputsFile protects a job's input from being overwritten by its output. Writing a table replaces
@@ -334,7 +343,7 @@ const inputsFile = "inputs"
 
 // recordInputs writes inputsFile if any input, or the target of an input that is a link, is named
 // like an output file.
-func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]piece) error {
+func (w workspace) recordInputs(ctx context.Context, blobs Store, splits [][]piece) error {
 	// Use byte slices, because JSON alters strings that are not valid UTF-8.
 	var notes [][]byte
 	seen, links := map[string]bool{}, 0
@@ -361,7 +370,7 @@ func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]pie
 	if err != nil {
 		return err
 	}
-	return write(ctx, store, w.Dir+inputsFile, doc, true)
+	return writeWhole(ctx, blobs, w.Dir+inputsFile, doc, true)
 }
 
 // checkOutput returns an error if writing the table to the directories would replace its input.
@@ -369,11 +378,11 @@ func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string)
 	if t.Dir == "" {
 		return nil
 	}
-	store, err := openStore(t.Store)
+	blobs, err := openStore(t.Store)
 	if err != nil {
 		return err
 	}
-	file, err := store.Read(ctx, t.Dir+inputsFile, 0, -1)
+	file, err := blobs.Read(ctx, t.Dir+inputsFile, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

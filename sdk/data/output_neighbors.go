@@ -50,6 +50,7 @@ func (d destination) dataSet(ctx context.Context) iter.Seq2[Entry, error] {
 	}
 }
 
+// errOtherColumns is the error of checkColumns.
 var errOtherColumns = errors.New("is of an export with other directory columns, and would be read with the new rows")
 
 // checkColumns fails if the destination has parts in directories by other columns than these.
@@ -80,5 +81,5 @@ func (d destination) succeedUnlessMarked(ctx context.Context) error {
 			return nil
 		}
 	}
-	return write(ctx, d.store, successMarker, nil, true)
+	return writeWhole(ctx, d.store, successMarker, nil, true)
 }

@@ -31,7 +31,7 @@ type destination struct {
 
 func (o *output) open(folder string) (destination, error) {
 	store, err := openStore(folder)
-	return destination{store, folder, o.layout}, err
+	return destination{store: store, folder: folder, layout: o.layout}, err
 }
 
 // stages reports whether files can be renamed, so that the old ones stay until all new ones are
@@ -76,7 +76,7 @@ func (d destination) mark(ctx context.Context, name string) error {
 	if found, err := hasFile(ctx, d.store, marker); found || err != nil {
 		return err
 	}
-	return write(ctx, d.store, marker, nil, true)
+	return writeWhole(ctx, d.store, marker, nil, true)
 }
 
 // publish gives a staged file its final name.
@@ -89,10 +89,10 @@ func (d destination) publish(ctx context.Context, staged, name string) error {
 
 // complete verifies that all files exist, and deletes those that an earlier table or a killed
 // attempt has left beside them. Then it removes the markers.
-func (d destination) complete(ctx context.Context, files []File) error {
+func (d destination) complete(ctx context.Context, sizeByPath map[string]int64) error {
 	sizes := map[string]map[string]int64{} // by directory and name
-	for _, f := range files {
-		name := strings.TrimPrefix(f.Path, pathIn(d.folder, ""))
+	for file, size := range sizeByPath {
+		name := strings.TrimPrefix(file, pathIn(d.folder, ""))
 		dir, _ := path.Split(name)
 		if name == skippedName { // it is no reason to replace the parts beside it
 			if found, err := hasFile(ctx, d.store, name); !found {
@@ -103,7 +103,7 @@ func (d destination) complete(ctx context.Context, files []File) error {
 		if sizes[dir] == nil {
 			sizes[dir] = map[string]int64{}
 		}
-		sizes[dir][name] = f.Size
+		sizes[dir][name] = size
 	}
 	dirs := slices.Sorted(maps.Keys(sizes))
 	left := make([]leftovers, len(dirs))
@@ -159,6 +159,7 @@ func (d destination) survey(ctx context.Context, dir string, wanted map[string]i
 	return nil
 }
 
+// missing returns the error for a file that the export has written, and no longer finds.
 func (d destination) missing(name string) error {
 	return fmt.Errorf("files in %s are missing or changed, such as %q: "+
 		"all workers have to share this folder, and no other job may write there", d.folder, name)
@@ -194,20 +195,20 @@ func (d destination) sync(dir string) error {
 }
 
 // checkMarkers fails if an export has begun to replace any of the files, and has not finished.
-func checkMarkers(ctx context.Context, parts []listedFile) error {
+func checkMarkers(ctx context.Context, parts []string) error {
 	var markers []string
-	for _, f := range parts {
-		markers = append(markers, markerOf(filepath.ToSlash(string(f.Name))))
+	for _, part := range parts {
+		markers = append(markers, markerOf(filepath.ToSlash(part)))
 	}
 	slices.Sort(markers)
 	markers = slices.Compact(markers)
 	return concurrently(len(markers), func(i int) error {
 		where, name := splitAddress(markers[i])
-		store, err := openStore(where)
+		blobs, err := openStore(where)
 		if err != nil {
 			return err
 		}
-		if found, err := hasFile(ctx, store, name); !found {
+		if found, err := hasFile(ctx, blobs, name); !found {
 			return err
 		}
 		dir, base := path.Split(markers[i])

@@ -276,7 +276,7 @@ func (o *output) endDirectories(ctx context.Context, written []writtenFile, fold
 			return nil, err
 		}
 	}
-	if err := d.complete(ctx, files); err != nil {
+	if err := d.complete(ctx, sizesOf(files)); err != nil {
 		return nil, err
 	}
 	return files, d.succeedUnlessMarked(ctx)

@@ -137,12 +137,12 @@ func splitAddress(address string) (store, name string) {
 
 func findInStore(ctx context.Context, pattern string) ([]Entry, error) {
 	address, name := splitAddress(pattern)
-	store, err := openStore(address)
+	blobs, err := openStore(address)
 	if err != nil {
 		return nil, invalidStore(err)
 	}
 	found, err := glob.Bucket[Entry]{
-		List: func(prefix string) iter.Seq2[Entry, error] { return store.List(ctx, prefix) },
+		List: func(prefix string) iter.Seq2[Entry, error] { return blobs.List(ctx, prefix) },
 		Stat: func(e Entry) (string, int64) { return e.Name, e.Size },
 	}.Find(name)
 	for i := range found {

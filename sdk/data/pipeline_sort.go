@@ -52,7 +52,9 @@ func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
 	s := &lineSorter{order: lines.NewOrder(p.Separator, p.KeyFields, p.Numeric, p.Descending), builtin: builtin,
 		buffer: spill.NewBuffer(spill.Partitioner{Buckets: buckets}), perBucket: make([]int64, buckets)}
 	if builtin == builtinSum {
-		s.sums = newCombineTable(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
+		s.sums = newCombineTable(func(a, b partialSum) partialSum {
+			return partialSum{a.sum.Add(b.sum), a.lines + b.lines}
+		})
 	} else {
 		s.counts = newCombineTable(func(a, b int64) int64 { return a + b })
 	}
@@ -78,17 +80,17 @@ func (s *lineSorter) add(line []byte) error {
 		}
 		s.sums.add(key, partialSum{n, 1})
 		// A table counts twice, because it is copied into the buffer for sorting.
-		size = 2 * s.sums.size
+		size = 2 * s.sums.Size()
 	case s.counts == nil:
 		s.put(line, 1, nil)
 	case s.builtin == builtinCount:
 		s.counts.add(s.order.Key(line), 1)
-		size = 2 * s.counts.size
+		size = 2 * s.counts.Size()
 	default:
 		s.counts.add(line, 1)
-		size = 2 * s.counts.size
+		size = 2 * s.counts.Size()
 		s.counted++
-		if len(s.counts.entries) >= duplicatesSample && s.counted < 2*int64(len(s.counts.entries)) {
+		if s.counts.Len() >= duplicatesSample && s.counted < 2*int64(s.counts.Len()) {
 			s.emptyTable()
 			s.counts, size = nil, 0
 		}

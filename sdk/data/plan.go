@@ -171,7 +171,7 @@ func (pl *planner) writeSplits(ctx context.Context, pieces [][]piece) ([]split, 
 		err = cmp.Or(pl.values.write(ctx, pl.store), w.recordInputs(ctx, pl.store, pieces))
 	}
 	if err == nil {
-		err = write(ctx, pl.store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true)
+		err = writeWhole(ctx, pl.store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", w.Store, err)

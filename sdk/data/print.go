@@ -28,7 +28,7 @@ const (
 // typeName returns the name of the codec's encoding, for Stored.KeyType or ValueType.
 func (c *untypedCodec) typeName() string {
 	switch t := c.typ; {
-	case t == reflect.TypeFor[NoKey]():
+	case isNoKey(t):
 		return "none"
 	case c.schema != "":
 		return schemaType + c.schema
@@ -232,4 +232,10 @@ func shortForm[T any](column string) columnPrinter {
 			return append(to, doc...), err
 		},
 	}
+}
+
+// isNoKey reports whether t is data.NoKey. That type stays in package data, because cache keys
+// contain its name.
+func isNoKey(t reflect.Type) bool {
+	return t.Name() == "NoKey" && t.PkgPath() == "github.com/fanfold/fanfold/sdk/data"
 }

@@ -82,12 +82,12 @@ type typedPart struct {
 
 // remap recomputes a lost run, or returns the replacement that another reduce task has already
 // written.
-func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (typedPart, error) {
+func (p *program) remap(ctx context.Context, blobs Store, lost *run, loss int) (typedPart, error) {
 	s := lost.Split
 	// A restored cluster shares the directory, and its workers may run other code.
 	note := s.Work.temporary("again-%d-%08x", s.N, crc32.Checksum([]byte(taskCluster(ctx)), castagnoli))
 	var part typedPart
-	if file, err := store.Read(ctx, note, 0, -1); err == nil {
+	if file, err := blobs.Read(ctx, note, 0, -1); err == nil {
 		doc, err := io.ReadAll(file)
 		valid := errors.Join(err, file.Close()) == nil && json.Unmarshal(doc, &part) == nil
 		if valid && part.Name != lost.Part.Name && (lost.Lines != nil || slices.Equal(part.Rows, lost.Part.Rows)) {
@@ -96,7 +96,7 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return typedPart{}, err
 	}
-	made, err := p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x-%d", s.N, sdk.Fence(ctx), loss))
+	made, err := p.runSplit(ctx, blobs, s, s.Work.temporary("run-%d-%x-%d", s.N, sdk.Fence(ctx), loss))
 	if err != nil {
 		return typedPart{}, err
 	}
@@ -108,23 +108,23 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 	}
 	doc, err := json.Marshal(part)
 	if err == nil {
-		err = write(ctx, store, note, doc, false)
+		err = writeWhole(ctx, blobs, note, doc, false)
 	}
 	return part, err
 }
 
 // reduceRuns writes one partition of the result.
 func (p *program) reduceRuns(
-	ctx context.Context, store Store, s reduceInput, runs []extent, types map[string]rowTypes,
+	ctx context.Context, blobs Store, s reduceInput, runs []extent, types map[string]rowTypes,
 ) (reduceOutput, error) {
-	ctx, meter := newMeter(s.Work.withParams(ctx, store))
-	m, done, err := mergeExtents(ctx, store, runs, p.runAdapter(types, meter.notices.At("shuffle")))
+	ctx, meter := newMeter(s.Work.withParams(ctx, blobs))
+	m, done, err := mergeExtents(ctx, blobs, runs, p.runAdapter(types, meter.notices.At("shuffle")))
 	defer done()
 	if err != nil {
 		return reduceOutput{}, err
 	}
 	name := fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.From, sdk.Fence(ctx))
-	to, err := createDurable(ctx, store, name)
+	to, err := createDurable(ctx, blobs, name)
 	if err != nil {
 		return reduceOutput{}, fmt.Errorf("write to the store: %w", err)
 	}

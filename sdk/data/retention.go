@@ -35,7 +35,7 @@ func holdOf(known *sdk.KnownJobs, job string) storefiles.Hold {
 
 // holdFor records that job holds the files of owner. Its ancestors get holds too, because they
 // receive its result and may outlive it.
-func holdFor(ctx context.Context, c *sdk.Client, store Store, owner, job string) error {
+func holdFor(ctx context.Context, c *sdk.Client, blobs Store, owner, job string) error {
 	for depth := 0; job != "" && depth < maxNesting; depth++ {
 		known, err := c.KnownJobs(ctx, job)
 		switch {
@@ -47,8 +47,8 @@ func holdFor(ctx context.Context, c *sdk.Client, store Store, owner, job string)
 			return nil
 		}
 		name := holdOf(known, job).On(owner)
-		if err = exists(ctx, store, name); errors.Is(err, fs.ErrNotExist) {
-			err = write(ctx, store, name, nil, true)
+		if err = exists(ctx, blobs, name); errors.Is(err, fs.ErrNotExist) {
+			err = writeWhole(ctx, blobs, name, nil, true)
 		}
 		if err != nil {
 			return err

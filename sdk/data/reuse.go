@@ -101,8 +101,8 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
-		typesOf(p.runKeys(), p.values), s.Work.Order)
+	fmt.Fprintln(to, readersVersion, d.Buckets, cachedName(p.input), cachedName(p.keys.typ), cachedName(p.values.typ),
+		p.combines(), typesOf(p.runKeys(), p.values), s.Work.Order)
 	if s.Work.ParamsHash != "" {
 		fmt.Fprintln(to, s.Work.ParamsHash)
 	} else if s.Work.Params.isSet() {
@@ -130,6 +130,20 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 		return "", err
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
+}
+
+// cachedName returns the name of a type in a cache key. Entry has its released name there, whichever
+// package declares it.
+func cachedName(t reflect.Type) string {
+	name := strings.ReplaceAll(fmt.Sprint(t), "fanfold/sdk/data/internal/store.", "fanfold/sdk/data.")
+	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}
+	for t != nil && t.Name() == "" && slices.Contains(containers, t.Kind()) {
+		t = t.Elem()
+	}
+	if t == reflect.TypeFor[Entry]() {
+		return strings.TrimSuffix(name, t.String()) + "data.Entry"
+	}
+	return name
 }
 
 // readsExportedColumns reports whether a record has embedded pointers or hidden fields. It also

@@ -253,5 +253,5 @@ func (pl *planner) boundsKey(pieces [][]piece) string {
 		params += fmt.Sprintf(" %q %s", a.Name, a.Value.doc)
 	}
 	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params)...)
-	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), pl.keys.typ, inputs)
+	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), cachedName(pl.keys.typ), inputs)
 }

@@ -138,11 +138,11 @@ func (p *program) listScans(ctx context.Context, in sourceSpec, order string) ([
 
 // scan carries out the scan orders of a split.
 func (p *program) scan(ctx context.Context, s split) error {
-	store, err := s.Work.open(ctx)
+	blobs, err := s.Work.open(ctx)
 	if err != nil {
 		return err
 	}
-	pieces, err := s.pieces(ctx, store, p.input)
+	pieces, err := s.pieces(ctx, blobs, p.input)
 	if err != nil {
 		return err
 	}
@@ -157,27 +157,27 @@ func (p *program) scan(ctx context.Context, s split) error {
 			result.Cuts[file.fileID()] = fileCut{*file.Stamp, ranges}
 		}
 	}
-	if result.Keys, err = p.sampleSplit(s.Work.withParams(ctx, store), s.N, pieces); err != nil {
+	if result.Keys, err = p.sampleSplit(s.Work.withParams(ctx, blobs), s.N, pieces); err != nil {
 		return err
 	}
 	doc, err := json.Marshal(result)
 	if err != nil {
 		return err
 	}
-	return write(ctx, store, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
+	return writeWhole(ctx, blobs, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
 }
 
 // readScans merges the results of the scan tasks, except for lost ones.
-func readScans(ctx context.Context, store Store) (all scanResult, err error) {
+func readScans(ctx context.Context, blobs Store) (all scanResult, err error) {
 	var names []string
-	for e, err := range store.List(ctx, scanDir(ctx)+"scan-") {
+	for e, err := range blobs.List(ctx, scanDir(ctx)+"scan-") {
 		if err != nil {
 			return all, fmt.Errorf("read the store: %w", err)
 		}
 		names = append(names, e.Name)
 	}
 	results := make([]scanResult, len(names))
-	err = concurrently(len(names), func(i int) error { return results[i].read(ctx, store, names[i]) })
+	err = concurrently(len(names), func(i int) error { return results[i].read(ctx, blobs, names[i]) })
 	all.Cuts = map[string]fileCut{}
 	for _, r := range results {
 		maps.Copy(all.Cuts, r.Cuts)

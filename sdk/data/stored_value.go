@@ -45,19 +45,20 @@ func (k *valueWriter) add(v any) (storedValue, error) {
 	return storedValue{File: k.name, From: from, Size: int64(len(doc)), Check: crc32.Checksum(doc, castagnoli)}, nil
 }
 
-func (k *valueWriter) write(ctx context.Context, store Store) error {
+func (k *valueWriter) write(ctx context.Context, blobs Store) error {
 	if k.file.Len() == 0 {
 		return nil
 	}
 	for _, name := range []string{k.name, k.name + ".copy"} {
-		if err := write(ctx, store, name, k.file.Bytes(), true); err != nil {
+		if err := writeWhole(ctx, blobs, name, k.file.Bytes(), true); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func write(ctx context.Context, store Store, name string, data []byte, durable bool) error {
+// writeWhole creates a file with the given content, atomically.
+func writeWhole(ctx context.Context, store Store, name string, data []byte, durable bool) error {
 	w, err := store.Create(ctx, name)
 	if err != nil {
 		return err
