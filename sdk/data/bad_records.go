@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // recordCounts counts the records that a split or a job has read and skipped.
@@ -124,7 +125,7 @@ func gatherSkipped(ctx context.Context, blobs Store, w workspace, runs []run, na
 	}
 	if limit.Max > 0 && all.Skipped > limit.Max || limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share {
 		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them",
-			all.Skipped, all.Records, pathIn(w.Store, all.File)))
+			all.Skipped, all.Records, store.PathIn(w.Store, all.File)))
 	}
 	return all, nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // Reuse configures the cache of earlier results. The zero value of each field selects its default.
@@ -138,7 +139,7 @@ func (s *Shelf) put(ctx context.Context, place string, note []byte) error {
 }
 
 func (s *Shelf) write(ctx context.Context, name string, doc []byte) error {
-	return writeWhole(ctx, s.store, name, doc, false)
+	return store.WriteFile(ctx, s.store, name, doc, false)
 }
 
 // Get decodes a result's note into the pointer note. It returns false on a cache miss.

@@ -6,18 +6,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync/atomic"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 const (
 	// maxMerged is how many files are merged at once.
 	maxMerged = 256
-	// parallelReads is how many requests a task sends to the store at once.
-	parallelReads = 32
 	// maxLoaded is the size of the largest extent that is read at once, which frees its connection.
 	maxLoaded = 32 << 10
 )
@@ -58,29 +54,10 @@ func (e extent) open(ctx context.Context, store Store) (_ *spill.Cursor, err err
 	return spill.NewCursor(file, spill.Part(e), 0, 1), nil
 }
 
-// concurrently calls read for the numbers below n, until one call fails. It cancels nothing, because
-// the streams that the calls open outlive it.
-func concurrently(n int, read func(i int) error) error {
-	var readers errgroup.Group
-	var taken atomic.Int64
-	for range min(n, parallelReads) {
-		readers.Go(func() error {
-			for i := int(taken.Add(1)); i <= n; i = int(taken.Add(1)) {
-				if err := read(i - 1); err != nil {
-					taken.Store(int64(n))
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	return readers.Wait()
-}
-
 // openExtents returns a merger over the earlier cursors and the extents, in that order.
 func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt adapter) (*spill.Merger, error) {
 	cursors := make([]*spill.Cursor, len(all))
-	err := concurrently(len(all), func(i int) (err error) {
+	err := store.Concurrently(len(all), func(i int) (err error) {
 		cursors[i], err = all[i].open(ctx, blobs)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
@@ -59,8 +60,8 @@ func (f File) openRaw(ctx context.Context) (io.ReadCloser, error) {
 		stream := in.Stream(0, in.Size())
 		return &verified{io.LimitReader(stream, in.Size()), stream, in}, nil
 	}
-	where, name := splitAddress(f.name())
-	blobs, err := openStore(where)
+	where, name := store.SplitAddress(f.name())
+	blobs, err := Open(where)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // stamp identifies the version of an input file that a job was planned with.
@@ -76,9 +77,9 @@ type input struct {
 
 func openInput(ctx context.Context, p *piece) (_ *input, err error) {
 	in := &input{ctx: ctx, path: p.Path, stamp: p.Stamp}
-	if where, name := splitAddress(p.Path); where != "" {
+	if where, name := store.SplitAddress(p.Path); where != "" {
 		in.name = name
-		in.store, err = openStore(where)
+		in.store, err = Open(where)
 	} else {
 		in.local, err = os.Open(p.Path)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // LargeValues is an [sdk.Codec] that offloads large inputs and results to the store instead of
@@ -68,7 +69,7 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	if err != nil {
 		return e, err
 	}
-	blobs, err := openStore(address)
+	blobs, err := Open(address)
 	if err != nil {
 		return e, err
 	}
@@ -77,7 +78,7 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	days := max(1, int((min(cmp.Or(l.Keep, largeKeep), maxKeep)-1)/day)+1)
 	sum := sha256.Sum256(doc)
 	name := storefiles.LargeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
-	if err := writeWhole(ctx, blobs, name, doc, true); err != nil {
+	if err := store.WriteFile(ctx, blobs, name, doc, true); err != nil {
 		return e, fmt.Errorf("write a large value to the store: %w", err)
 	}
 	if err := l.sweep(ctx, blobs); err != nil {
@@ -99,7 +100,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	if !strings.HasPrefix(name, storefiles.LargeDir) || strings.Contains(name, "..") {
 		return nil, fmt.Errorf("%.100q names no place where a value can be stored", name)
 	}
-	store, err := openStore(e.Key)
+	store, err := Open(e.Key)
 	if err != nil {
 		return nil, err
 	}

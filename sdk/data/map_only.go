@@ -59,7 +59,7 @@ func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) 
 	}
 	// The store is not verified, because an earlier attempt may have deleted the marker.
 	w := runs[0].Split.Work
-	store, err := openStore(w.Store)
+	store, err := Open(w.Store)
 	if err != nil {
 		return Stored{}, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
@@ -57,7 +58,7 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 	}
 	defer func() { // no retry will publish them
 		for _, p := range staging {
-			_ = os.Remove(pathIn(p.Folder, p.Name))
+			_ = os.Remove(store.PathIn(p.Folder, p.Name))
 		}
 	}()
 	if in.Staged, err = inParallel(ctx, staging, o.write); err != nil {
@@ -207,9 +208,6 @@ func (p *partition) table() *Stored {
 	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered, KeyType: p.KeyType, ValueType: p.ValueType}
 }
 
-// pathIn returns the address of a file in a directory or bucket.
-func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
-
 // validate checks the arguments of an export, and opens its destination.
 func (o *output) validate(in exportInput) (destination, error) {
 	if in.Folder == "" {
@@ -241,7 +239,7 @@ func (o *output) partitions(in exportInput) []partition {
 		}
 	}
 	if t.Skipped > 0 {
-		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
+		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, store.PathIn(t.Store, ""))}
 		parts = append(parts, partition{Store: t.Store, Folder: in.Folder, Name: skippedName, Skipped: skipped})
 	}
 	return parts
@@ -311,7 +309,7 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 	if p.Staged != nil {
 		// It is gone if an earlier attempt has published it, or if another export has ended since.
 		if err := d.publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
-			return newFile(pathIn(p.Folder, p.Name), p.Staged.Size), err
+			return newFile(store.PathIn(p.Folder, p.Name), p.Staged.Size), err
 		}
 	}
 	return o.writeFile(ctx, d, p, o.records(ctx, p))
@@ -325,7 +323,7 @@ func (o *output) end(ctx context.Context, files []File, folder string) ([]File, 
 	if err != nil {
 		return nil, err
 	}
-	return files, writeWhole(ctx, d.store, successMarker, nil, true)
+	return files, store.WriteFile(ctx, d.store, successMarker, nil, true)
 }
 
 func sizesOf(files []File) map[string]int64 {
@@ -370,7 +368,7 @@ func (w workspace) recordInputs(ctx context.Context, blobs Store, splits [][]pie
 	if err != nil {
 		return err
 	}
-	return writeWhole(ctx, blobs, w.Dir+inputsFile, doc, true)
+	return store.WriteFile(ctx, blobs, w.Dir+inputsFile, doc, true)
 }
 
 // checkOutput returns an error if writing the table to the directories would replace its input.
@@ -378,7 +376,7 @@ func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string)
 	if t.Dir == "" {
 		return nil
 	}
-	blobs, err := openStore(t.Store)
+	blobs, err := Open(t.Store)
 	if err != nil {
 		return err
 	}
@@ -396,7 +394,7 @@ func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string)
 	folders := make([]string, len(dirs))
 	targets := make([]fs.FileInfo, len(dirs))
 	for i, dir := range dirs {
-		folders[i] = pathIn(d.folder, dir)
+		folders[i] = store.PathIn(d.folder, dir)
 		targets[i], _ = os.Stat(folders[i])
 	}
 	for _, note := range notes {

@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // records yields the rows of a partition.
@@ -30,13 +31,13 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 ) (_ File, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("write %s: %w", pathIn(p.Folder, export.Published(p.Name)), err)
+			err = fmt.Errorf("write %s: %w", store.PathIn(p.Folder, export.Published(p.Name)), err)
 		}
 	}()
 	if err := d.mark(ctx, p.Name); err != nil {
 		return File{}, err
 	}
-	file, err := createDurable(ctx, d.store, p.Name)
+	file, err := store.CreateDurable(ctx, d.store, p.Name)
 	if err != nil {
 		return File{}, err
 	}
@@ -53,7 +54,7 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 	if err != nil {
 		return File{}, err
 	}
-	written := newFile(pathIn(p.Folder, p.Name), counted.size)
+	written := newFile(store.PathIn(p.Folder, p.Name), counted.size)
 	written.Skipped = p.Skipped.Skipped
 	return written, file.Commit(true)
 }
@@ -135,7 +136,7 @@ func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) erro
 }
 
 func copySkipped(ctx context.Context, p partition, to io.Writer) error {
-	store, err := openStore(p.Store)
+	store, err := Open(p.Store)
 	if err == nil {
 		_, err = copyFrom(ctx, to, store, p.Skipped.File)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // An export replaces only its own directories, but readers take the whole destination for one data
@@ -77,9 +78,9 @@ func (d destination) succeedUnlessMarked(ctx context.Context) error {
 		}
 		if dir, base := path.Split(e.Name); base == export.Marker("."+string(d.layout)) {
 			const text = "_SUCCESS is not written, because an export to %s is running or has failed"
-			notice.In(ctx).At("output").Add(fmt.Sprintf(text, pathIn(d.folder, dir)), 0)
+			notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.folder, dir)), 0)
 			return nil
 		}
 	}
-	return writeWhole(ctx, d.store, successMarker, nil, true)
+	return store.WriteFile(ctx, d.store, successMarker, nil, true)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -15,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // No store can replace several files at once. So an export puts a marker into a directory before it
@@ -30,7 +30,7 @@ type destination struct {
 }
 
 func (o *output) open(folder string) (destination, error) {
-	store, err := openStore(folder)
+	store, err := Open(folder)
 	return destination{store: store, folder: folder, layout: o.layout}, err
 }
 
@@ -47,24 +47,6 @@ func markerOf(name string) string {
 	return dir + export.Marker(extension)
 }
 
-// hasFile reports whether a file exists. It lists a bucket, because S3 may answer the read of a
-// missing object with "access denied".
-func hasFile(ctx context.Context, store Store, name string) (bool, error) {
-	if local, ok := store.(dirStore); ok {
-		_, err := os.Lstat(local.path(name))
-		if errors.Is(err, fs.ErrNotExist) {
-			return false, nil
-		}
-		return err == nil, err
-	}
-	for e, err := range store.List(ctx, name) {
-		if err != nil || e.Name == name {
-			return err == nil, err
-		}
-	}
-	return false, nil
-}
-
 // mark must be called before a file is replaced or deleted.
 func (d destination) mark(ctx context.Context, name string) error {
 	marker := markerOf(name)
@@ -73,10 +55,10 @@ func (d destination) mark(ctx context.Context, name string) error {
 		return context.Cause(ctx)
 	}
 	// Some stores limit how often one object can be written.
-	if found, err := hasFile(ctx, d.store, marker); found || err != nil {
+	if found, err := store.HasFile(ctx, d.store, marker); found || err != nil {
 		return err
 	}
-	return writeWhole(ctx, d.store, marker, nil, true)
+	return store.WriteFile(ctx, d.store, marker, nil, true)
 }
 
 // publish gives a staged file its final name.
@@ -84,7 +66,7 @@ func (d destination) publish(ctx context.Context, staged, name string) error {
 	if err := d.mark(ctx, name); err != nil {
 		return err
 	}
-	return os.Rename(pathIn(d.folder, staged), pathIn(d.folder, name))
+	return os.Rename(store.PathIn(d.folder, staged), store.PathIn(d.folder, name))
 }
 
 // complete verifies that all files exist, and deletes those that an earlier table or a killed
@@ -92,10 +74,10 @@ func (d destination) publish(ctx context.Context, staged, name string) error {
 func (d destination) complete(ctx context.Context, sizeByPath map[string]int64) error {
 	sizes := map[string]map[string]int64{} // by directory and name
 	for file, size := range sizeByPath {
-		name := strings.TrimPrefix(file, pathIn(d.folder, ""))
+		name := strings.TrimPrefix(file, store.PathIn(d.folder, ""))
 		dir, _ := path.Split(name)
 		if name == skippedName { // it is no reason to replace the parts beside it
-			if found, err := hasFile(ctx, d.store, name); !found {
+			if found, err := store.HasFile(ctx, d.store, name); !found {
 				return errors.Join(err, d.missing(name))
 			}
 			continue
@@ -112,7 +94,7 @@ func (d destination) complete(ctx context.Context, sizeByPath map[string]int64) 
 		func(i int) error { return d.removeStale(ctx, dirs[i], left[i].stale) },
 		func(i int) error { return d.unmark(ctx, dirs[i], left[i].markers) },
 	} {
-		if err := concurrently(len(dirs), phase); err != nil {
+		if err := store.Concurrently(len(dirs), phase); err != nil {
 			return err
 		}
 	}
@@ -191,7 +173,7 @@ func (d destination) sync(dir string) error {
 	if !d.stages() {
 		return nil
 	}
-	return syncDir(pathIn(d.folder, dir))
+	return store.SyncDir(store.PathIn(d.folder, dir))
 }
 
 // checkMarkers fails if an export has begun to replace any of the files, and has not finished.
@@ -202,13 +184,13 @@ func checkMarkers(ctx context.Context, parts []string) error {
 	}
 	slices.Sort(markers)
 	markers = slices.Compact(markers)
-	return concurrently(len(markers), func(i int) error {
-		where, name := splitAddress(markers[i])
-		blobs, err := openStore(where)
+	return store.Concurrently(len(markers), func(i int) error {
+		where, name := store.SplitAddress(markers[i])
+		blobs, err := Open(where)
 		if err != nil {
 			return err
 		}
-		if found, err := hasFile(ctx, blobs, name); !found {
+		if found, err := store.HasFile(ctx, blobs, name); !found {
 			return err
 		}
 		dir, base := path.Split(markers[i])

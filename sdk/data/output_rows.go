@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // maxOutputFiles limits the files of an export, whose list is a job's result. Each partition has an
@@ -152,7 +153,7 @@ type writtenFile struct {
 func discardStaged(folder string, files []writtenFile) {
 	for _, f := range files {
 		if f.Staged != "" {
-			_ = os.Remove(pathIn(folder, f.Staged))
+			_ = os.Remove(store.PathIn(folder, f.Staged))
 		}
 	}
 }
@@ -265,7 +266,7 @@ func (o *output) endDirectories(ctx context.Context, written []writtenFile, fold
 	}
 	files := make([]File, len(written))
 	for i, f := range written {
-		files[i] = newFile(pathIn(folder, f.Name), f.Size)
+		files[i] = newFile(store.PathIn(folder, f.Name), f.Size)
 		files[i].Skipped = f.Skipped
 	}
 	slices.SortFunc(files, func(a, b File) int { // the list of bad records comes last
@@ -290,9 +291,9 @@ func (d destination) publishAll(ctx context.Context, files []writtenFile) error 
 		if f.Staged == "" {
 			continue
 		}
-		_, err := os.Stat(pathIn(d.folder, f.Staged))
+		_, err := os.Stat(store.PathIn(d.folder, f.Staged))
 		if errors.Is(err, fs.ErrNotExist) {
-			info, err := os.Stat(pathIn(d.folder, f.Name))
+			info, err := os.Stat(store.PathIn(d.folder, f.Name))
 			if err != nil || info.Size() != f.Size || info.ModTime().UnixNano() != f.Changed {
 				return d.missing(f.Name)
 			}
@@ -303,5 +304,5 @@ func (d destination) publishAll(ctx context.Context, files []writtenFile) error 
 		}
 		pending = append(pending, f)
 	}
-	return concurrently(len(pending), func(i int) error { return d.publish(ctx, pending[i].Staged, pending[i].Name) })
+	return store.Concurrently(len(pending), func(i int) error { return d.publish(ctx, pending[i].Staged, pending[i].Name) })
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/glob"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // Find lists the files that match a glob pattern, sorted by path, as a [Source] would. It is an
@@ -124,20 +125,9 @@ func statFile(path string, named bool) (Entry, error) {
 	return Entry{}, nil
 }
 
-// splitAddress splits the address of an input file into its store and its name in the store. store
-// is empty for a local path.
-func splitAddress(address string) (store, name string) {
-	scheme, rest, ok := strings.Cut(address, "://")
-	if !ok {
-		return "", address
-	}
-	bucket, name, _ := strings.Cut(rest, "/")
-	return scheme + "://" + bucket, name
-}
-
 func findInStore(ctx context.Context, pattern string) ([]Entry, error) {
-	address, name := splitAddress(pattern)
-	blobs, err := openStore(address)
+	address, name := store.SplitAddress(pattern)
+	blobs, err := Open(address)
 	if err != nil {
 		return nil, invalidStore(err)
 	}

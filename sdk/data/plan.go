@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
@@ -74,7 +75,7 @@ func (p *program) newPlanner(ctx context.Context, in sourceSpec, dir string) (*p
 	if err != nil {
 		return nil, err
 	}
-	store, err := openStore(address)
+	store, err := Open(address)
 	if err != nil {
 		return nil, invalidStore(err)
 	}
@@ -171,7 +172,7 @@ func (pl *planner) writeSplits(ctx context.Context, pieces [][]piece) ([]split, 
 		err = cmp.Or(pl.values.write(ctx, pl.store), w.recordInputs(ctx, pl.store, pieces))
 	}
 	if err == nil {
-		err = writeWhole(ctx, pl.store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true)
+		err = store.WriteFile(ctx, pl.store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", w.Store, err)

@@ -254,7 +254,7 @@ type tableRows struct {
 }
 
 func openRows(ctx context.Context, p *piece, notices notice.Boundary) (*tableRows, error) {
-	store, err := openStore(p.Path)
+	store, err := Open(p.Path)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // reduceOutput is the result of a reduce task.
@@ -108,7 +109,7 @@ func (p *program) remap(ctx context.Context, blobs Store, lost *run, loss int) (
 	}
 	doc, err := json.Marshal(part)
 	if err == nil {
-		err = writeWhole(ctx, blobs, note, doc, false)
+		err = store.WriteFile(ctx, blobs, note, doc, false)
 	}
 	return part, err
 }
@@ -124,7 +125,7 @@ func (p *program) reduceRuns(
 		return reduceOutput{}, err
 	}
 	name := fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.From, sdk.Fence(ctx))
-	to, err := createDurable(ctx, blobs, name)
+	to, err := store.CreateDurable(ctx, blobs, name)
 	if err != nil {
 		return reduceOutput{}, fmt.Errorf("write to the store: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // A job's files are retained for as long as some job holds them. A hold is an empty file in the
@@ -48,7 +49,7 @@ func holdFor(ctx context.Context, c *sdk.Client, blobs Store, owner, job string)
 		}
 		name := holdOf(known, job).On(owner)
 		if err = exists(ctx, blobs, name); errors.Is(err, fs.ErrNotExist) {
-			err = writeWhole(ctx, blobs, name, nil, true)
+			err = store.WriteFile(ctx, blobs, name, nil, true)
 		}
 		if err != nil {
 			return err
@@ -151,7 +152,7 @@ func (t Stored) KeepFor(ctx context.Context, c *sdk.Client, job string) error {
 	if owner == "" || owner == job || len(t.Parts) == 0 {
 		return nil
 	}
-	store, err := openStore(t.Store)
+	store, err := Open(t.Store)
 	if err == nil {
 		err = exists(ctx, store, t.Parts[0].Name)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
@@ -164,7 +165,7 @@ func (p *program) scan(ctx context.Context, s split) error {
 	if err != nil {
 		return err
 	}
-	return writeWhole(ctx, blobs, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
+	return store.WriteFile(ctx, blobs, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
 }
 
 // readScans merges the results of the scan tasks, except for lost ones.
@@ -177,7 +178,7 @@ func readScans(ctx context.Context, blobs Store) (all scanResult, err error) {
 		names = append(names, e.Name)
 	}
 	results := make([]scanResult, len(names))
-	err = concurrently(len(names), func(i int) error { return results[i].read(ctx, blobs, names[i]) })
+	err = store.Concurrently(len(names), func(i int) error { return results[i].read(ctx, blobs, names[i]) })
 	all.Cuts = map[string]fileCut{}
 	for _, r := range results {
 		maps.Copy(all.Cuts, r.Cuts)

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // storedValue is a JSON value that one task passes to another. A small value is inline and travels
@@ -50,24 +51,11 @@ func (k *valueWriter) write(ctx context.Context, blobs Store) error {
 		return nil
 	}
 	for _, name := range []string{k.name, k.name + ".copy"} {
-		if err := writeWhole(ctx, blobs, name, k.file.Bytes(), true); err != nil {
+		if err := store.WriteFile(ctx, blobs, name, k.file.Bytes(), true); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// writeWhole creates a file with the given content, atomically.
-func writeWhole(ctx context.Context, store Store, name string, data []byte, durable bool) error {
-	w, err := store.Create(ctx, name)
-	if err != nil {
-		return err
-	}
-	defer w.Abort()
-	if _, err := w.Write(data); err != nil {
-		return err
-	}
-	return w.Commit(durable)
 }
 
 func (k storedValue) isSet() bool { return k.File != "" || k.Inline != nil }

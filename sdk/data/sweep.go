@@ -40,7 +40,7 @@ func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
 	if err != nil {
 		return err
 	}
-	store, err := openStore(address)
+	store, err := Open(address)
 	if err == nil {
 		err = (&sweeper{client: c, store: store, fresh: fresh}).all(ctx)
 	}
@@ -58,7 +58,7 @@ func Forget(ctx context.Context, cluster string) error {
 	if err != nil {
 		return err
 	}
-	store, err := openStore(address)
+	store, err := Open(address)
 	if err != nil {
 		return err
 	}

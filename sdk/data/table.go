@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
@@ -131,7 +132,7 @@ func (t *Stored) remove(ctx context.Context) error {
 	if !storefiles.IsJobDir(t.Dir) {
 		return fmt.Errorf("%q is not a job's directory: the table was not produced by a MapReduce", t.Dir)
 	}
-	store, err := openStore(t.Store)
+	store, err := Open(t.Store)
 	if err != nil {
 		return err
 	}
@@ -166,7 +167,7 @@ func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*spill.Cu
 		if len(t.Parts) == 0 {
 			return
 		}
-		store, err := openStore(t.Store)
+		store, err := Open(t.Store)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -285,7 +286,7 @@ func (p *program) table(made []reduceOutput) (Stored, error) {
 		t.Store, t.Dir = r.Work.Store, r.Work.Dir
 		t.Skipped = r.Work.Skipped.Skipped
 		if t.Skipped > 0 {
-			t.SkippedFile = pathIn(t.Store, r.Work.Skipped.File)
+			t.SkippedFile = store.PathIn(t.Store, r.Work.Skipped.File)
 		}
 		size := sum(r.Part.Sizes)
 		t.Bytes += size
@@ -327,7 +328,7 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 // removeIntermediate deletes the temporary files and the output of failed attempts. It leaves them
 // to the sweep if another cluster holds them, because that cluster's table looks like such output.
 func (w workspace) removeIntermediate(ctx context.Context, table []Part) error {
-	store, err := openStore(w.Store)
+	store, err := Open(w.Store)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func planDir(ctx context.Context) string {
 
 // open opens the store, and verifies that it is the one that the plan task used.
 func (w workspace) open(ctx context.Context) (Store, error) {
-	store, err := openStore(w.Store)
+	store, err := Open(w.Store)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package data
+package store
 
 import (
 	"context"
@@ -50,9 +50,9 @@ type dirWriter struct {
 	done bool
 }
 
-// createDurable is Create for a large file that will be committed durably. A directory syncs it
+// CreateDurable is Create for a large file that will be committed durably. A directory syncs it
 // while it is written, so that the task does not wait for the whole file at the end.
-func createDurable(ctx context.Context, store Store, name string) (Writer, error) {
+func CreateDurable(ctx context.Context, store Store, name string) (Writer, error) {
 	w, err := store.Create(ctx, name)
 	if local, ok := w.(*dirWriter); ok {
 		early := &syncingWriter{Writer: w, sync: local.Sync}
@@ -99,7 +99,7 @@ func (w *dirWriter) Commit(durable bool) error {
 	}
 	w.done = true
 	if durable {
-		return syncDir(filepath.Dir(w.path))
+		return SyncDir(filepath.Dir(w.path))
 	}
 	return nil
 }
@@ -112,8 +112,8 @@ func (w *dirWriter) Abort() {
 	}
 }
 
-// syncDir makes a rename in dir durable, on systems that can sync a directory.
-func syncDir(dir string) error {
+// SyncDir makes a rename in dir durable, on systems that can sync a directory.
+func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package data
+package store
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ import (
 func TestFolder_ShowsAndRemovesWholeFiles(t *testing.T) {
 	f := dirStore(t.TempDir())
 	for _, name := range []string{"a/d00000", "a/d000001", "a/b/c", "b"} {
-		if err := writeWhole(t.Context(), f, name, []byte(name), true); err != nil {
+		if err := WriteFile(t.Context(), f, name, []byte(name), true); err != nil {
 			t.Fatal(err)
 		}
 	}
