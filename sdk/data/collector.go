@@ -6,14 +6,15 @@ import (
 	"sync"
 	"unsafe"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // collector receives the records that a mapper emits, combines them if the job has a combiner, and
 // writes them sorted.
 type collector[K comparable, V any] struct {
-	keys    *untypedCodec
-	values  *untypedCodec
+	keys    *codec.Codec
+	values  *codec.Codec
 	buffer  *spill.Buffer
 	combine func(a, b V) V // may be nil
 	// table combines flat values as they are emitted. Others are encoded, and the buffer combines them.
@@ -36,12 +37,12 @@ type collector[K comparable, V any] struct {
 
 // newCollector returns a collector, which the caller must free. combine may be nil.
 // tables holds the hash tables of earlier collectors with the same combiner.
-func newCollector[K comparable, V any](keys, values *untypedCodec, tables *sync.Pool, d spill.Partitioner,
+func newCollector[K comparable, V any](keys, values *codec.Codec, tables *sync.Pool, d spill.Partitioner,
 	combine func(a, b V) V,
 ) *collector[K, V] {
 	c := &collector[K, V]{keys: keys, values: values, buffer: spill.NewBuffer(d), tables: tables, combine: combine}
-	c.textKeys = keys.typ.Kind() == reflect.String
-	if combine != nil && !isFlat(values.typ) {
+	c.textKeys = keys.Type.Kind() == reflect.String
+	if combine != nil && !isFlat(values.Type) {
 		c.buffer.Combiner = c
 	} else if combine != nil {
 		c.table, _ = tables.Get().(*combineTable[V])
@@ -54,7 +55,7 @@ func newCollector[K comparable, V any](keys, values *untypedCodec, tables *sync.
 }
 
 // Group makes the collector sort grouped keys, which the given codec encodes.
-func (c *collector[K, V]) Group(keys *untypedCodec) {
+func (c *collector[K, V]) Group(keys *codec.Codec) {
 	c.buffer.Grouped = true
 	c.keys = keys
 }
@@ -84,7 +85,7 @@ func (c *collector[K, V]) emit(k K, v V) {
 			c.table.add(unsafe.Slice(unsafe.StringData(text), len(text)), v)
 		} else {
 			c.key = k
-			if c.encoded, c.err = c.keys.append(c.encoded[:0], unsafe.Pointer(&c.key)); c.err != nil {
+			if c.encoded, c.err = c.keys.Append(c.encoded[:0], unsafe.Pointer(&c.key)); c.err != nil {
 				return
 			}
 			c.table.add(c.encoded, v)
@@ -96,7 +97,7 @@ func (c *collector[K, V]) emit(k K, v V) {
 		return
 	}
 	c.key, c.value = k, v
-	if c.err = c.buffer.Add(c.keys.append, c.values.append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.err != nil {
+	if c.err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.err != nil {
 		return
 	}
 	if size := c.buffer.Size(); size > c.memory.Size && !c.memory.Reserve(size) {
@@ -110,7 +111,7 @@ func (c *collector[K, V]) emptyTable(toDisk bool) error {
 	key := new([]byte)
 	for k, value := range c.table.all {
 		*key = k
-		if err := c.buffer.Add(appendBytes, c.values.append, unsafe.Pointer(key), unsafe.Pointer(value)); err != nil {
+		if err := c.buffer.Add(codec.AppendBytes, c.values.Append, unsafe.Pointer(key), unsafe.Pointer(value)); err != nil {
 			return err
 		}
 	}
@@ -126,7 +127,7 @@ func (c *collector[K, V]) finish(w *spill.Writer) (emitted int64, _ error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	w.SetSchemas(c.keys.schema, c.values.schema)
+	w.SetSchemas(c.keys.Schema, c.values.Schema)
 	if c.combine == nil {
 		return c.emitted, c.buffer.Finish(w, spill.CopyRecords)
 	}
@@ -158,9 +159,9 @@ func (c *collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error
 // AddValue implements spill.Combiner.
 func (c *collector[K, V]) AddValue(value []byte, first bool) error {
 	if first {
-		return c.values.read(value, unsafe.Pointer(&c.sum))
+		return c.values.Read(value, unsafe.Pointer(&c.sum))
 	}
-	if err := c.values.read(value, unsafe.Pointer(&c.value)); err != nil {
+	if err := c.values.Read(value, unsafe.Pointer(&c.value)); err != nil {
 		return err
 	}
 	c.sum = c.combine(c.sum, c.value)
@@ -169,7 +170,7 @@ func (c *collector[K, V]) AddValue(value []byte, first bool) error {
 
 // WriteSum implements spill.Combiner.
 func (c *collector[K, V]) WriteSum(w *spill.Writer, key []byte) (err error) {
-	if c.encoded, err = c.values.append(c.encoded[:0], unsafe.Pointer(&c.sum)); err != nil {
+	if c.encoded, err = c.values.Append(c.encoded[:0], unsafe.Pointer(&c.sum)); err != nil {
 		return err
 	}
 	return w.Add(key, c.encoded)

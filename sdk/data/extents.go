@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -55,7 +56,7 @@ func (e extent) open(ctx context.Context, store Store) (_ *spill.Cursor, err err
 }
 
 // openExtents returns a merger over the earlier cursors and the extents, in that order.
-func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt adapter) (*spill.Merger, error) {
+func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt codec.Adapter) (*spill.Merger, error) {
 	cursors := make([]*spill.Cursor, len(all))
 	err := store.Concurrently(len(all), func(i int) (err error) {
 		cursors[i], err = all[i].open(ctx, blobs)
@@ -75,7 +76,7 @@ func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all 
 // mergeExtents is openExtents for any number of extents with equally many buckets. It first merges
 // as few of them into temporary files as leaves maxMerged. The caller must call done, even after an
 // error.
-func mergeExtents(ctx context.Context, store Store, all []extent, adapt adapter) (m *spill.Merger, done func(), err error) {
+func mergeExtents(ctx context.Context, store Store, all []extent, adapt codec.Adapter) (m *spill.Merger, done func(), err error) {
 	var files []*spill.File
 	var merged []*spill.Cursor
 	done = func() {
@@ -104,7 +105,7 @@ func mergeExtents(ctx context.Context, store Store, all []extent, adapt adapter)
 	return m, done, err
 }
 
-func copyExtents(ctx context.Context, store Store, all []extent, adapt adapter, to *spill.Writer) error {
+func copyExtents(ctx context.Context, store Store, all []extent, adapt codec.Adapter, to *spill.Writer) error {
 	m, err := openExtents(ctx, store, nil, all, adapt)
 	if err != nil {
 		return err

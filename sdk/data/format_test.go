@@ -9,9 +9,11 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
@@ -57,11 +59,11 @@ func TestFile_BytesOfFormat1(t *testing.T) {
 
 func record[K, V any](t *testing.T, k K, v V) string {
 	t.Helper()
-	key, err := keyCodec[K]().append(nil, &k)
+	key, err := codec.ForKey[K]().Untyped.Append(nil, unsafe.Pointer(&k))
 	if err != nil {
 		t.Fatal(err)
 	}
-	value, err := valueCodec[V]().append(nil, &v)
+	value, err := codec.ForValue[V]().Untyped.Append(nil, unsafe.Pointer(&v))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
@@ -53,7 +54,7 @@ func declareJoin[A, B any, K comparable, L, R, Out any](name string,
 	if left == nil || right == nil || j.match == nil {
 		panic("data: Join " + name + " needs three functions")
 	}
-	j.codec = valueCodec[L]().untyped
+	j.codec = codec.ForValue[L]().Untyped
 	j.isNull = notice.NullTest(reflect.TypeFor[K]())
 	f := &userFuncs[Either[A, B], K, Either[L, R], Out]{
 		mapper: func(m *mapping, emit func(K, Either[L, R]), failed *error) recordLoop {
@@ -86,7 +87,7 @@ func bySide(loops ...recordLoop) recordLoop {
 type joiner[K, L, R, Out any] struct {
 	match func(ctx context.Context, key K, left *L, right *R, emit func(Out)) error
 	outer bool
-	codec *untypedCodec           // of L
+	codec *codec.Codec            // of L
 	yield func(Either[L, R]) bool // add; the body of a loop would be allocated for each key
 	// isNull is nil if K cannot be null.
 	isNull func(key reflect.Value) bool
@@ -123,7 +124,7 @@ func (j *joiner[K, L, R, Out]) add(v Either[L, R]) (more bool) {
 	case v.A != nil && j.sawRight, v.A == nil && v.B == nil:
 		j.err = sdk.Permanent(errors.New("the join was planned or mapped by other code: submit the job again"))
 	case v.A != nil:
-		if j.encoded, j.err = j.codec.append(j.encoded[:0], unsafe.Pointer(v.A)); j.err == nil {
+		if j.encoded, j.err = j.codec.Append(j.encoded[:0], unsafe.Pointer(v.A)); j.err == nil {
 			j.err = j.lefts.Add(j.encoded)
 		}
 	case !j.lefts.Empty():
@@ -142,7 +143,7 @@ func (j *joiner[K, L, R, Out]) pair(right *R) error {
 		if j.pairs++; j.pairs%checkInterval == 0 && j.ctx.Err() != nil {
 			return context.Cause(j.ctx)
 		}
-		if err := j.codec.read(left, unsafe.Pointer(&j.left)); err != nil {
+		if err := j.codec.Read(left, unsafe.Pointer(&j.left)); err != nil {
 			return err
 		}
 		return j.match(j.ctx, j.key, &j.left, right, j.emit)

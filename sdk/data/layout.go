@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
@@ -58,7 +59,7 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
 		documents.SetEscapeHTML(false)
-		if isNoKey(row.Field(0).Type) {
+		if codec.IsNoKey(row.Field(0).Type) {
 			return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Field(1).Addr().Interface()) }), nil
 		}
 		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil

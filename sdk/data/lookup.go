@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/shared"
 )
@@ -27,7 +28,7 @@ type LookupTable[K comparable, V any] struct {
 	byKey map[K]V
 	// byEncoding replaces byKey if == would not compare the keys as the shuffle does.
 	byEncoding map[string]V
-	keys       *untypedCodec
+	keys       *codec.Codec
 }
 
 // Find returns the value of a key. Keys match as in a [Join]: pointers by their targets, and times
@@ -43,19 +44,19 @@ func (t LookupTable[K, V]) Find(key K) (value V, ok bool) {
 }
 
 func (t LookupTable[K, V]) encode(key K) (string, error) {
-	encoded, err := t.keys.append(make([]byte, 0, 32), unsafe.Pointer(&key))
+	encoded, err := t.keys.Append(make([]byte, 0, 32), unsafe.Pointer(&key))
 	return unsafe.String(unsafe.SliceData(encoded), len(encoded)), err
 }
 
 func loadLookupTable[K comparable, V any](ctx context.Context, from Table[K, V]) (t LookupTable[K, V], err error) {
-	t.keys = keyCodec[K]().untyped
-	isNull := notice.NullTest(t.keys.typ)
-	if t.keys.equalsLikeGo() && isNull == nil {
+	t.keys = codec.ForKey[K]().Untyped
+	isNull := notice.NullTest(t.keys.Type)
+	if t.keys.EqualsLikeGo() && isNull == nil {
 		t.byKey, err = Lookup(ctx, from)
 		return t, err
 	}
 	notices := notice.In(ctx).At("lookup")
-	t.keys.noticeMarshaler(notices, "match")
+	t.keys.NoticeMarshaler(notices, "match")
 	t.byEncoding, err = loadRows(ctx, from, func(key K) (string, error) {
 		if isNull != nil && isNull(reflect.ValueOf(key)) {
 			notices.Add("the table has a null key, which matches null, unlike in SQL: leave out its row", 0)

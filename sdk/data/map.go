@@ -8,6 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
@@ -24,7 +25,7 @@ type run struct {
 	// for many lines.
 	Lines []int64       `json:"lines,omitempty"`
 	Stats *mrstats.Task `json:"stats,omitempty"`
-	rowTypes
+	codec.RowTypes
 
 	// Accidental is set if the mapper has ignored an error that may not recur, so that the run must
 	// not be cached.
@@ -76,7 +77,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	}
 	to := &lazyFile{ctx: ctx, store: store, name: name}
 	defer to.abort()
-	r := run{Split: s, rowTypes: typesOf(p.runKeys(), p.values)}
+	r := run{Split: s, RowTypes: codec.TypesOf(p.runKeys(), p.values)}
 	w := spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
@@ -142,7 +143,7 @@ func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Parti
 	c := newCollector[K](p.keys, p.values, p.tables, d, f.combine)
 	if f.order != nil {
 		keys := p.runKeys()
-		keys.append = p.appendOrdered(f.order(c.Current()))
+		keys.Append = p.appendOrdered(f.order(c.Current()))
 		c.Group(keys)
 	}
 	m.records = f.mapper(m, c.emit, &c.err)
@@ -153,11 +154,11 @@ func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Parti
 func (p *program) appendOrdered(order func() unsafe.Pointer) func([]byte, unsafe.Pointer) ([]byte, error) {
 	return func(to []byte, key unsafe.Pointer) (_ []byte, err error) {
 		start := len(to)
-		if to, err = p.keys.appendDelimited(to, key); err != nil {
+		if to, err = p.keys.AppendDelimited(to, key); err != nil {
 			return to, err
 		}
 		size := len(to) - start
-		to, err = p.order.appendDelimited(to, order())
+		to, err = p.order.AppendDelimited(to, order())
 		return spill.EndGrouped(to, size), err
 	}
 }

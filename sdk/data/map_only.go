@@ -31,10 +31,10 @@ func Map[In, Out any](name string,
 
 // writeRows connects m to the mapper, whose rows go straight to w.
 func (p *program) writeRows(m *mapping, w *spill.Writer) mapOutput {
-	w.SetSchemas(p.keys.schema, p.values.schema)
+	w.SetSchemas(p.keys.Schema, p.values.Schema)
 	var encoded []byte
 	p.loops.forward(m, func(_, row unsafe.Pointer) (err error) {
-		if encoded, err = p.values.append(encoded[:0], row); err != nil {
+		if encoded, err = p.values.Append(encoded[:0], row); err != nil {
 			return err
 		}
 		return w.Add(nil, encoded)
@@ -83,7 +83,7 @@ func skippedNameOf(runs []run) string {
 func partsOf(runs []run, skipped recordCounts) []reduceOutput {
 	parts := make([]reduceOutput, len(runs))
 	for i, r := range runs {
-		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats, rowTypes: r.rowTypes}
+		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats, RowTypes: r.RowTypes}
 		parts[i].Work.Skipped = skipped
 	}
 	return parts

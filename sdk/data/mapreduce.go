@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 )
 
 // Reduction is a map-reduce workflow from a [Source] to a [Table]. Like any workflow it can be
@@ -75,7 +76,7 @@ func OrderValues[In any, K comparable, V, Out any, O comparable](r *Reduction[In
 	if by == nil || p.combines() {
 		panic("data: " + p.name + ": OrderValues needs a function, and a job without a combiner")
 	}
-	p.order = keyCodec[O]().untyped
+	p.order = codec.ForKey[O]().Untyped
 	f.order = func(value *V) func() unsafe.Pointer {
 		order := new(O)
 		return func() unsafe.Pointer {

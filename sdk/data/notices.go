@@ -6,12 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"reflect"
-	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
@@ -22,30 +21,10 @@ import (
 // checked returns a copy of the program for one task, whose codecs report what values lose.
 func (p *program) checked(notices *notice.Set) *program {
 	own := *p
-	own.results = p.results.checked(notices.At("table"))
+	own.results = p.results.Checked(notices.At("table"))
 	own.values = own.results
 	if p.reduces() {
-		own.values = p.values.checked(notices.At("shuffle"))
-	}
-	return &own
-}
-
-// checked returns a codec that reports what the values that it encodes lose.
-func (c *untypedCodec) checked(notices notice.Boundary) *untypedCodec {
-	if c.composite == nil {
-		return c
-	}
-	check := notices.Values(c.typ, notice.Stored)
-	if check == nil {
-		return c
-	}
-	own := *c
-	own.append = func(to []byte, v unsafe.Pointer) ([]byte, error) {
-		to, err := c.append(to, v)
-		if err == nil {
-			check(reflect.NewAt(c.typ, v).Elem())
-		}
-		return to, err
+		own.values = p.values.Checked(notices.At("shuffle"))
 	}
 	return &own
 }
@@ -54,32 +33,21 @@ func (c *untypedCodec) checked(notices notice.Boundary) *untypedCodec {
 func (p *program) noticeOrder(notices *notice.Set, w workspace) {
 	switch {
 	case p.kind == kindSort:
-		p.keys.noticeMarshaler(notices.At("Sort"), "sort")
+		p.keys.NoticeMarshaler(notices.At("Sort"), "sort")
 	case p.kind == kindJoin:
-		p.keys.noticeMarshaler(notices.At("Join"), "match")
+		p.keys.NoticeMarshaler(notices.At("Join"), "match")
 	case p.order != nil:
-		p.order.noticeMarshaler(notices.At("OrderValues"), "sort")
+		p.order.NoticeMarshaler(notices.At("OrderValues"), "sort")
 	}
 	if p.lacksOrder(w.Order) {
 		notices.At("OrderValues").Add(fmt.Sprintf("the job was submitted with an order by %.120s, which a worker "+
-			"lacks: register the job that OrderValues returns", shownType(w.Order)), 0)
+			"lacks: register the job that OrderValues returns", codec.ShownType(w.Order)), 0)
 	}
 }
 
 // lacksOrder reports whether a submitter has declared an order of values that the program has not.
 func (p *program) lacksOrder(submitted string) bool {
-	return submitted != "" && (p.order == nil || p.order.typeName() != submitted)
-}
-
-// noticeMarshaler reports keys that are compared by the output of a marshaler.
-func (c *untypedCodec) noticeMarshaler(notices notice.Boundary, verb string) {
-	if c.composite == nil {
-		return
-	}
-	if t := c.composite.Marshaler(); t != nil {
-		notices.Add(fmt.Sprintf("keys %s by the text that the marshaler of %.120v writes, not by their value: "+
-			"use a plain number, string or time.Time instead", verb, t), 0)
-	}
+	return submitted != "" && (p.order == nil || p.order.TypeName() != submitted)
 }
 
 // checkRows returns the check of what the output's rows lose, or nil.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -166,7 +167,7 @@ func onThisMachine(files []File, folder string) []File {
 type output struct {
 	layout       Layout
 	row          reflect.Type // Row[K, V], or Row[NoKey, V] if plain is set
-	keys, values *untypedCodec
+	keys, values *codec.Codec
 	plain        bool            // the keys are not written
 	directories  *export.Columns // nil if all files are in the destination itself
 }
@@ -175,8 +176,8 @@ func newOutput[K comparable, V any](layout Layout) *output {
 	return &output{
 		layout: layout,
 		row:    reflect.TypeFor[Row[K, V]](),
-		keys:   keyCodec[K]().untyped,
-		values: valueCodec[V]().untyped,
+		keys:   codec.ForKey[K]().Untyped,
+		values: codec.ForValue[V]().Untyped,
 	}
 }
 
@@ -201,7 +202,7 @@ type partition struct {
 	Lines bool `json:"lines,omitempty"`
 	// Staged is the file under its hidden name, if the step "stage" has written it.
 	Staged *File `json:"staged,omitempty" fanfold:"shapeless"`
-	rowTypes
+	codec.RowTypes
 }
 
 func (p *partition) table() *Stored {
@@ -214,7 +215,7 @@ func (o *output) validate(in exportInput) (destination, error) {
 		return destination{}, sdk.Permanent(errors.New("no folder was given for the output"))
 	}
 	d, err := o.open(in.Folder)
-	if err == nil && (in.Table.ValueType != lineType || compressors[o.layout] == nil) {
+	if err == nil && (in.Table.ValueType != codec.LineType || compressors[o.layout] == nil) {
 		err = o.layout.check()
 	}
 	if err != nil {
@@ -234,8 +235,8 @@ func (o *output) partitions(in exportInput) []partition {
 			Ordered:  t.Ordered,
 			Folder:   in.Folder,
 			Name:     export.Part(i, "."+string(o.layout)),
-			Lines:    t.ValueType == lineType,
-			rowTypes: t.types(),
+			Lines:    t.ValueType == codec.LineType,
+			RowTypes: t.types(),
 		}
 	}
 	if t.Skipped > 0 {

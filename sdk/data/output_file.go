@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -76,17 +77,17 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 	}
 	keys, values := o.keys, o.values
 	if o.layout.hasCells() { // their writers keep nothing of a row
-		keys, values = keys.borrowing(), values.borrowing()
+		keys, values = keys.Borrowing(), values.Borrowing()
 	}
 	check := o.checkRows(ctx)
 	n := 0
 	for c, err := range records {
 		n++
 		if err == nil && !o.plain {
-			err = keys.read(c.Key, key)
+			err = keys.Read(c.Key, key)
 		}
 		if err == nil {
-			err = values.read(c.Value, value)
+			err = values.Read(c.Value, value)
 		}
 		if err != nil {
 			return p.table().unreadable(err)
@@ -124,7 +125,7 @@ func (l Layout) replaces(extension string) bool {
 
 // writeLines writes a partition of a streaming job.
 func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
-	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
+	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType}
 	if o.layout == AsLines {
 		return lines.Print(ctx, to, AsLines, -1)
 	}

@@ -69,7 +69,7 @@ func plainRow(value reflect.Type) reflect.Type {
 // dropKeys makes o write plain rows, into directories by the given columns.
 func (o *output) dropKeys(by []string) error {
 	o.plain = true
-	o.row = plainRow(o.values.typ)
+	o.row = plainRow(o.values.Type)
 	var columns []format.Field
 	for _, c := range columnsOf(o.row) {
 		// JSON would flatten it, and the other layouts would not.
@@ -213,7 +213,7 @@ func (o *output) sortRows(ctx context.Context, p dividedPartition, sorter *expor
 			return context.Cause(ctx)
 		}
 		if err == nil {
-			err = o.values.read(c.Value, value)
+			err = o.values.Read(c.Value, value)
 		}
 		if err != nil {
 			return p.table().unreadable(err)

@@ -68,7 +68,7 @@ type planner struct {
 
 // newPlanner validates the job and opens its store.
 func (p *program) newPlanner(ctx context.Context, in sourceSpec, dir string) (*planner, error) {
-	if err := cmp.Or(p.runKeys().err, p.values.err, p.results.err); err != nil {
+	if err := cmp.Or(p.runKeys().Err, p.values.Err, p.results.Err); err != nil {
 		return nil, err
 	}
 	address, err := Address()

@@ -12,40 +12,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
-
-// Values of Stored.KeyType and ValueType besides Go's names for the types with a short form.
-const (
-	schemaType = "schema:" // followed by the schema of a composite type
-	lineType   = "line"    // the value is a line of a streaming map-reduce
-	// jsonType is a composite value that release 0.2 stored as JSON.
-	jsonType = "json"
-)
-
-// typeName returns the name of the codec's encoding, for Stored.KeyType or ValueType.
-func (c *untypedCodec) typeName() string {
-	switch t := c.typ; {
-	case isNoKey(t):
-		return "none"
-	case c.schema != "":
-		return schemaType + c.schema
-	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
-		return "bytes"
-	case t.Kind() == reflect.Slice:
-		return "[]" + t.Elem().Kind().String()
-	case t.Kind() >= reflect.Int && t.Kind() <= reflect.Int64:
-		return "int"
-	case t.Kind() >= reflect.Uint && t.Kind() <= reflect.Uintptr:
-		return "uint"
-	case t.Kind() == reflect.Struct:
-		return "none"
-	default:
-		return t.Kind().String()
-	}
-}
 
 // Print writes the table's first limit rows, or all if limit is negative, in the order of
 // [Table.All]. It does not need the table's Go types. The layout is one of this package's,
@@ -86,7 +57,7 @@ func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value [
 	if !layout.hasCells() && layout != AsJSONLines {
 		return nil, schemas, fmt.Errorf("cannot print the layout %q: use AsLines, AsCSV or AsJSONLines", string(layout))
 	}
-	if t.ValueType != lineType {
+	if t.ValueType != codec.LineType {
 		keys, keyErr := printerFor(t.KeyType, "key")
 		values, valueErr := printerFor(t.ValueType, "value")
 		if err := cmp.Or(keyErr, valueErr); err != nil {
@@ -94,7 +65,7 @@ func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value [
 		}
 		return rowPrinter(to, layout, keys, values), [2]string{keys.schema, values.schema}, nil
 	}
-	schemas[0] = strings.TrimPrefix(t.KeyType, schemaType)
+	schemas[0] = strings.TrimPrefix(t.KeyType, codec.SchemaType)
 	if layout == AsLines {
 		return func(_, line []byte) error {
 			_, _ = to.Write(line)
@@ -156,7 +127,7 @@ var shortForms = map[string]func(column string) columnPrinter{
 
 // printerFor returns the printer for a Stored.KeyType or ValueType. column is "key" or "value".
 func printerFor(name, column string) (columnPrinter, error) {
-	if schema, ok := strings.CutPrefix(name, schemaType); ok {
+	if schema, ok := strings.CutPrefix(name, codec.SchemaType); ok {
 		t, err := rowcodec.Parse(schema)
 		if err != nil {
 			return columnPrinter{}, err
@@ -168,14 +139,14 @@ func printerFor(name, column string) (columnPrinter, error) {
 	case shortForms[name] != nil && (column == "value" || name != "bytes" && name[0] != '['):
 		return shortForms[name](column), nil
 	case name == "none" && column == "key":
-		return columnPrinter{schema: keyCodec[NoKey]().untyped.schema,
+		return columnPrinter{schema: codec.ForKey[NoKey]().Untyped.Schema,
 			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) }}, nil
 	case name == "none":
 		return columnPrinter{
 			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) },
 			json:  func(to, stored []byte) ([]byte, error) { return append(to, "{}"...), checkEmpty(stored) },
 		}, nil
-	case name == jsonType && column == "value":
+	case name == codec.JSONType && column == "value":
 		return columnPrinter{
 			columns: []string{column},
 			cells: func(to []string, doc []byte) ([]string, error) {
@@ -203,16 +174,16 @@ func checkJSON(doc []byte) error {
 }
 
 func shortForm[T any](column string) columnPrinter {
-	c, v := valueCodec[T](), new(T)
+	c, v := codec.ForValue[T](), new(T)
 	if column == "key" {
-		c = keyCodec[T]()
+		c = codec.ForKey[T]()
 	}
 	current := reflect.ValueOf(v).Elem()
 	text := textOf(current.Type())
 	return columnPrinter{
 		columns: []string{column},
 		cells: func(to []string, stored []byte) ([]string, error) {
-			if err := c.read(stored, v); err != nil {
+			if err := c.Read(stored, v); err != nil {
 				return to, err
 			}
 			cell, err := text(current)
@@ -222,7 +193,7 @@ func shortForm[T any](column string) columnPrinter {
 			if current.Kind() == reflect.String {
 				return format.AppendJSONString(to, stored), nil
 			}
-			if err := c.read(stored, v); err != nil {
+			if err := c.Read(stored, v); err != nil {
 				return to, err
 			}
 			if current.CanFloat() {
@@ -232,10 +203,4 @@ func shortForm[T any](column string) columnPrinter {
 			return append(to, doc...), err
 		},
 	}
-}
-
-// isNoKey reports whether t is data.NoKey. That type stays in package data, because cache keys
-// contain its name.
-func isNoKey(t reflect.Type) bool {
-	return t.Name() == "NoKey" && t.PkgPath() == "github.com/fanfold/fanfold/sdk/data"
 }

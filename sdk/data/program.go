@@ -12,6 +12,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
@@ -29,10 +30,10 @@ type program struct {
 	name                  string
 	kind                  kind
 	input                 reflect.Type // of the mapper's records
-	keys, values, results *untypedCodec
+	keys, values, results *codec.Codec
 	loops                 recordLoops
-	order                 *untypedCodec // set by OrderValues
-	stream                streamer      // if set, it replaces loops
+	order                 *codec.Codec // set by OrderValues
+	stream                streamer     // if set, it replaces loops
 
 	// tables pools the combiner's *combineTable[V], so that a table that has grown serves the next
 	// split. It is nil if there is no combiner.
@@ -67,11 +68,15 @@ func (p *program) reject(setting string, kinds ...kind) {
 }
 
 // runKeys returns a codec with the schema of the keys in runs, which include the order of values.
-func (p *program) runKeys() *untypedCodec {
+func (p *program) runKeys() *codec.Codec {
 	if p.order == nil {
 		return p.keys
 	}
-	return &untypedCodec{typ: p.keys.typ, schema: p.keys.typeName() + " by " + p.order.typeName(), err: cmp.Or(p.keys.err, p.order.err)}
+	return &codec.Codec{
+		Type:   p.keys.Type,
+		Schema: p.keys.TypeName() + " by " + p.order.TypeName(),
+		Err:    cmp.Or(p.keys.Err, p.order.Err),
+	}
 }
 
 // recordLoops is the code of a program that depends on its types. It is called a few times for
@@ -110,9 +115,9 @@ func (f *userFuncs[In, K, V, Out]) newProgram(name string, kind kind) *program {
 		name:    name,
 		kind:    kind,
 		input:   reflect.TypeFor[In](),
-		keys:    keyCodec[K]().untyped,
-		values:  valueCodec[V]().untyped,
-		results: valueCodec[Out]().untyped,
+		keys:    codec.ForKey[K]().Untyped,
+		values:  codec.ForValue[V]().Untyped,
+		results: codec.ForValue[Out]().Untyped,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -32,10 +33,10 @@ type piece struct {
 	Line  int64             `json:"line,omitempty"`
 	Items []json.RawMessage `json:"items,omitempty"`
 	// Part and Bucket select the rows of a table.
-	Part     *Part     `json:"part,omitempty"`
-	Bucket   int       `json:"bucket,omitempty"`
-	Scan     scanOrder `json:"scan,omitzero"`
-	rowTypes           // of the table
+	Part           *Part     `json:"part,omitempty"`
+	Bucket         int       `json:"bucket,omitempty"`
+	Scan           scanOrder `json:"scan,omitzero"`
+	codec.RowTypes           // of the table
 	// Source tells the JSON inputs of a job apart, so that one cannot hide what another lacks.
 	Source string `json:"source,omitempty"`
 
@@ -249,7 +250,7 @@ type tableRows struct {
 	row  *spill.Cursor
 	set  func(v any, key, value []byte) error
 
-	stored  rowTypes
+	stored  codec.RowTypes
 	notices notice.Boundary
 }
 
@@ -262,7 +263,7 @@ func openRows(ctx context.Context, p *piece, notices notice.Boundary) (*tableRow
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}
-	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c}), stored: p.rowTypes, notices: notices}, nil
+	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c}), stored: p.RowTypes, notices: notices}, nil
 }
 
 func (r *tableRows) Next() (bool, error) {
@@ -279,13 +280,13 @@ func (r *tableRows) Next() (bool, error) {
 func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
-			reader(rowTypes, notice.Boundary) (func(v any, key, value []byte) error, adapter)
+			reader(codec.RowTypes, notice.Boundary) (func(v any, key, value []byte) error, codec.Adapter)
 		})
 		if !ok {
 			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
 		}
 		// The first row was read before its type was known.
-		var adapt adapter
+		var adapt codec.Adapter
 		r.set, adapt = row.reader(r.stored, r.notices)
 		adapt(r.row)
 		if r.row.Invalid == nil {
@@ -304,15 +305,15 @@ func (r *tableRows) Read(v any) error {
 // errDecode marks a row that does not fit its Go type. Retrying cannot help.
 var errDecode = errors.New("cannot decode the rows of the table")
 
-func (r *Row[K, V]) reader(stored rowTypes, notices notice.Boundary) (func(v any, key, value []byte) error, adapter) {
-	keys, values := keyCodec[K](), valueCodec[V]()
+func (r *Row[K, V]) reader(stored codec.RowTypes, notices notice.Boundary) (func(v any, key, value []byte) error, codec.Adapter) {
+	keys, values := codec.ForKey[K](), codec.ForValue[V]()
 	return func(v any, key, value []byte) error {
 		row := v.(*Row[K, V])
-		if err := keys.read(key, &row.Key); err != nil {
+		if err := keys.Read(key, &row.Key); err != nil {
 			return err
 		}
-		return values.read(value, &row.Value)
-	}, adapterOf(keys.untyped, values.untyped, stored, notices)
+		return values.Read(value, &row.Value)
+	}, codec.AdapterOf(keys.Untyped, values.Untyped, stored, notices)
 }
 
 func (r *tableRows) Close() error { return r.from.Close() }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -26,7 +27,7 @@ type reduceOutput struct {
 	N      int           `json:"n,omitempty"`
 	Mapped Counters      `json:"mapped,omitzero"`
 	Stats  *mrstats.Task `json:"stats,omitempty"`
-	rowTypes
+	codec.RowTypes
 }
 
 // maxRemaps is how many times one reduce task recomputes the same lost run.
@@ -71,14 +72,14 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 			return reduceOutput{}, err
 		}
 		runs[n] = extentOf(&part.Part, s.From, s.To)
-		types[part.Name] = part.rowTypes
+		types[part.Name] = part.RowTypes
 	}
 }
 
 // typedPart describes the replacement of a lost run.
 type typedPart struct {
 	Part
-	rowTypes
+	codec.RowTypes
 }
 
 // remap recomputes a lost run, or returns the replacement that another reduce task has already
@@ -102,7 +103,7 @@ func (p *program) remap(ctx context.Context, blobs Store, lost *run, loss int) (
 		return typedPart{}, err
 	}
 	// Other reduce tasks may have read the lost run, so the replacement must match it.
-	part = typedPart{made.Part, made.rowTypes}
+	part = typedPart{made.Part, made.RowTypes}
 	if !slices.Equal(made.records(), lost.records()) {
 		return typedPart{}, sdk.Permanent(fmt.Errorf("split %d produced different keys when it was mapped again: "+
 			"the mapper must be deterministic; submit the job again", s.N))
@@ -116,7 +117,7 @@ func (p *program) remap(ctx context.Context, blobs Store, lost *run, loss int) (
 
 // reduceRuns writes one partition of the result.
 func (p *program) reduceRuns(
-	ctx context.Context, blobs Store, s reduceInput, runs []extent, types map[string]rowTypes,
+	ctx context.Context, blobs Store, s reduceInput, runs []extent, types map[string]codec.RowTypes,
 ) (reduceOutput, error) {
 	ctx, meter := newMeter(s.Work.withParams(ctx, blobs))
 	m, done, err := mergeExtents(ctx, blobs, runs, p.runAdapter(types, meter.notices.At("shuffle")))
@@ -131,7 +132,7 @@ func (p *program) reduceRuns(
 	}
 	defer to.Abort()
 	w := spill.NewWriter(to, name)
-	w.SetSchemas(p.keys.schema, p.results.schema)
+	w.SetSchemas(p.keys.Schema, p.results.Schema)
 	var counters Counters
 	if p.stream == nil {
 		err = p.checked(meter.notices).reduceBuckets(ctx, s, m, w)
@@ -155,7 +156,7 @@ func (p *program) reduceRuns(
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats, typesOf(p.keys, p.results)}, to.Commit(true)
+	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats, codec.TypesOf(p.keys, p.results)}, to.Commit(true)
 }
 
 // reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.
@@ -175,7 +176,7 @@ func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Mer
 
 //go:noinline
 func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error {
-	g := &group[K, V]{ctx: ctx, keys: p.keys, values: p.values.withArena().read, ordered: p.order != nil}
+	g := &group[K, V]{ctx: ctx, keys: p.keys, values: p.values.WithArena().Read, ordered: p.order != nil}
 	reduce, values := f.reduce(), g.all
 	var encoded []byte
 	var out Out
@@ -186,7 +187,7 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 				return
 			}
 			out = row
-			if encoded, g.err = p.results.append(encoded[:0], unsafe.Pointer(&out)); g.err == nil {
+			if encoded, g.err = p.results.Append(encoded[:0], unsafe.Pointer(&out)); g.err == nil {
 				g.err = w.Add(g.key, encoded)
 			}
 			if g.err != nil {
@@ -215,7 +216,7 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 type group[K, V any] struct {
 	ctx    context.Context
 	from   *spill.Merger
-	keys   *untypedCodec
+	keys   *codec.Codec
 	values func(from []byte, v unsafe.Pointer) error // the decoder of V
 	// If ordered is set, the records of a key are those whose stored keys begin with shared.
 	ordered bool
@@ -238,11 +239,11 @@ func (g *group[K, V]) begin() (K, error) {
 	g.at, g.used = g.from.First(), false
 	if g.ordered {
 		g.shared = append(g.shared[:0], spill.GroupOf(g.at.Key)...)
-		g.key = g.keys.undelimited(g.shared)
+		g.key = g.keys.Undelimited(g.shared)
 	} else {
 		g.key, g.prefix = append(g.key[:0], g.at.Key...), g.at.Prefix
 	}
-	err := g.keys.read(g.key, unsafe.Pointer(&g.read.key))
+	err := g.keys.Read(g.key, unsafe.Pointer(&g.read.key))
 	return g.read.key, err
 }
 

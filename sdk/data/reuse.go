@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -45,7 +46,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		})
 		return run{
 			Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats,
-			rowTypes: typesOf(p.runKeys(), p.values),
+			RowTypes: codec.TypesOf(p.runKeys(), p.values),
 		}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
@@ -101,8 +102,8 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.Buckets, cachedName(p.input), cachedName(p.keys.typ), cachedName(p.values.typ),
-		p.combines(), typesOf(p.runKeys(), p.values), s.Work.Order)
+	fmt.Fprintln(to, readersVersion, d.Buckets, cachedName(p.input), cachedName(p.keys.Type), cachedName(p.values.Type),
+		p.combines(), codec.TypesOf(p.runKeys(), p.values), s.Work.Order)
 	if s.Work.ParamsHash != "" {
 		fmt.Fprintln(to, s.Work.ParamsHash)
 	} else if s.Work.Params.isSet() {
@@ -112,7 +113,7 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 		}
 		fmt.Fprintf(to, "%s\n", params)
 	}
-	if p.combines() && !isFlat(p.values.typ) {
+	if p.combines() && !isFlat(p.values.Type) {
 		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
 	}
 	if readsExportedColumns(p.input) {
@@ -169,7 +170,7 @@ func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)
 	case p.Part != nil:
-		fmt.Fprintf(to, "%q %q %q ", p.Part.Keys, p.Part.Values, p.rowTypes)
+		fmt.Fprintf(to, "%q %q %q ", p.Part.Keys, p.Part.Values, p.RowTypes)
 	default:
 		fmt.Fprintf(to, "%q ", p.Path) // for InputFile and Hive-style directories
 	}

@@ -113,7 +113,7 @@ func (p *program) sampling(add func(key []byte)) *mapping {
 	m := &mapping{skipper: skipper{limit: BadRecords{Share: 1}}}
 	var key []byte
 	p.loops.forward(m, func(k, _ unsafe.Pointer) (err error) {
-		key, err = p.keys.append(key[:0], k)
+		key, err = p.keys.Append(key[:0], k)
 		add(bytes.Clone(key[:min(len(key), maxBoundBytes)]))
 		return err
 	})
@@ -253,5 +253,5 @@ func (pl *planner) boundsKey(pieces [][]piece) string {
 		params += fmt.Sprintf(" %q %s", a.Name, a.Value.doc)
 	}
 	inputs = append(inputs, cmp.Or(pl.work.ParamsHash, params)...)
-	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), cachedName(pl.keys.typ), inputs)
+	return fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(totalSize(pieces))), cachedName(pl.keys.Type), inputs)
 }

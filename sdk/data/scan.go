@@ -83,7 +83,7 @@ func (c fileCut) rangesFor(ctx context.Context, whole piece) []text.Range {
 func (p *program) addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
 	fields := []sdk.Field[planInput]{sdk.Into(in, func(in *planInput) *sourceSpec { return &in.List })}
 	if p.order != nil {
-		order := sdk.Const(in, p.order.typeName())
+		order := sdk.Const(in, p.order.TypeName())
 		fields = append(fields, sdk.Into(order, func(in *planInput) *string { return &in.Order }))
 	}
 	wrapped := sdk.Join(fields...)

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 )
 
 // reduceInput is the input of a reduce task: the buckets [From, To) of all runs.
@@ -112,18 +113,18 @@ func eachRun[T any](ctx context.Context, store Store, runs storedValue, visit fu
 }
 
 // extents returns the partition's buckets in each run, and the runs' types by file name.
-func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, types map[string]rowTypes, _ error) {
+func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, types map[string]codec.RowTypes, _ error) {
 	type typedRun struct {
 		Part Part
-		rowTypes
+		codec.RowTypes
 	}
-	types = map[string]rowTypes{}
+	types = map[string]codec.RowTypes{}
 	err := eachRun(ctx, store, s.Runs, func(n int, r *typedRun) error {
 		if min(len(r.Part.Sizes), len(r.Part.Rows)) < s.To {
 			return fmt.Errorf("%s has fewer than %d buckets", r.Part.Name, s.To)
 		}
 		all = append(all[:n], extentOf(&r.Part, s.From, s.To))
-		types[r.Part.Name] = r.rowTypes
+		types[r.Part.Name] = r.RowTypes
 		return nil
 	})
 	return all, types, err

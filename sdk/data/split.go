@@ -261,7 +261,7 @@ func (c *splitter) addTable(in Input) {
 			if size > 0 {
 				c.add(piece{
 					Format: in.Format, Side: in.Side, Part: part, Bucket: bucket, Size: size,
-					Path: in.Table.Store, rowTypes: in.Table.types(),
+					Path: in.Table.Store, RowTypes: in.Table.types(),
 				}, size)
 			}
 		}

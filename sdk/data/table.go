@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -70,11 +71,11 @@ type Row[K comparable, V any] struct {
 // error has seen every row.
 func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) {
-		keys, values := keyCodec[K](), valueCodec[V]()
+		keys, values := codec.ForKey[K](), codec.ForValue[V]()
 		var row Row[K, V]
-		for c, err := range t.converted(ctx, keys.untyped, values.untyped) {
+		for c, err := range t.converted(ctx, keys.Untyped, values.Untyped) {
 			if err == nil {
-				err = errors.Join(keys.read(c.Key, &row.Key), values.read(c.Value, &row.Value))
+				err = errors.Join(keys.Read(c.Key, &row.Key), values.Read(c.Value, &row.Value))
 			}
 			if err != nil {
 				yield(Row[K, V]{}, t.unreadable(err))
@@ -155,14 +156,14 @@ const sharedNotice = "another cluster may hold the job's files; if it is permane
 // converted yields the records in key order, in the encodings of the given codecs.
 //
 //go:noinline
-func (t *Stored) converted(ctx context.Context, keys, values *untypedCodec) iter.Seq2[*spill.Cursor, error] {
-	return t.records(ctx, adapterOf(keys, values, t.types(), notice.In(ctx).At("table")))
+func (t *Stored) converted(ctx context.Context, keys, values *codec.Codec) iter.Seq2[*spill.Cursor, error] {
+	return t.records(ctx, codec.AdapterOf(keys, values, t.types(), notice.In(ctx).At("table")))
 }
 
 // records yields the stored records in key order.
 //
 //go:noinline
-func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*spill.Cursor, error] {
+func (t *Stored) records(ctx context.Context, adapt codec.Adapter) iter.Seq2[*spill.Cursor, error] {
 	return func(yield func(*spill.Cursor, error) bool) {
 		if len(t.Parts) == 0 {
 			return

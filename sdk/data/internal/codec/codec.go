@@ -1,4 +1,6 @@
-package data
+// Package codec encodes the keys and values of a job, names their encodings, and converts stored
+// ones for a reader with other types.
+package codec
 
 import (
 	"encoding/binary"
@@ -12,57 +14,57 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
-// codec is a typed view of the untypedCodec for keys or values of type T. It holds no logic, so
+// Typed is a typed view of the Codec for keys or values of type T. It holds no logic, so
 // that almost no code is compiled again for each T.
-type codec[T any] struct{ untyped *untypedCodec }
+type Typed[T any] struct{ Untyped *Codec }
 
-// read decodes a key or a value.
-func (c codec[T]) read(from []byte, v *T) error { return c.untyped.read(from, unsafe.Pointer(v)) }
+// Read decodes a key or a value.
+func (c Typed[T]) Read(from []byte, v *T) error { return c.Untyped.Read(from, unsafe.Pointer(v)) }
 
-// untypedCodec encodes the values of one Go type. Numbers, strings and some lists, which most jobs
+// Codec encodes the values of one Go type. Numbers, strings and some lists, which most jobs
 // emit, have compact "short forms". All other types are composite, and are encoded by package rowcodec.
-type untypedCodec struct {
-	typ reflect.Type
-	// The argument v of append and read must point to a value of type typ.
-	append func(to []byte, v unsafe.Pointer) ([]byte, error)
-	read   func(from []byte, v unsafe.Pointer) error
+type Codec struct {
+	Type reflect.Type
+	// The argument v of Append and Read must point to a value of type Type.
+	Append func(to []byte, v unsafe.Pointer) ([]byte, error)
+	Read   func(from []byte, v unsafe.Pointer) error
 
 	composite *rowcodec.Type // nil for the short forms
-	schema    string         // empty for the short forms
-	err       error          // set if the type cannot be stored
+	Schema    string         // empty for the short forms
+	Err       error          // set if the type cannot be stored
 }
 
-// keyCodec returns an order-preserving codec: the encoded keys sort as cmp.Compare sorts the keys,
+// ForKey returns an order-preserving codec: the encoded keys sort as cmp.Compare sorts the keys,
 // so sorting and merging only compare bytes.
 //
 //go:noinline
-func keyCodec[K any]() codec[K] {
+func ForKey[K any]() Typed[K] {
 	c := newKeyCodec(reflect.TypeFor[K]())
 	if t := c.composite; t != nil { // set here, because zeroing a value by reflection is slower
-		c.read = func(from []byte, k unsafe.Pointer) error {
+		c.Read = func(from []byte, k unsafe.Pointer) error {
 			*(*K)(k) = *new(K)
 			return t.ReadKey(from, k)
 		}
 	}
-	return codec[K]{c}
+	return Typed[K]{c}
 }
 
-// valueCodec returns a codec for values. It need not preserve order, so it uses varints.
+// ForValue returns a codec for values. It need not preserve order, so it uses varints.
 //
 //go:noinline
-func valueCodec[V any]() codec[V] {
+func ForValue[V any]() Typed[V] {
 	c := newValueCodec(reflect.TypeFor[V]())
 	if t := c.composite; t != nil {
-		c.read = func(from []byte, v unsafe.Pointer) error {
+		c.Read = func(from []byte, v unsafe.Pointer) error {
 			*(*V)(v) = *new(V)
 			return t.Read(from, v)
 		}
 	}
-	return codec[V]{c}
+	return Typed[V]{c}
 }
 
-// newKeyCodec is the non-generic part of keyCodec. It leaves read unset for a composite type.
-func newKeyCodec(t reflect.Type) *untypedCodec {
+// newKeyCodec is the non-generic part of ForKey. It leaves Read unset for a composite type.
+func newKeyCodec(t reflect.Type) *Codec {
 	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String:
@@ -80,25 +82,25 @@ func newKeyCodec(t reflect.Type) *untypedCodec {
 	return compositeKeys(t)
 }
 
-// appendDelimited encodes a key so that more can follow without changing its order. Only a string
+// AppendDelimited encodes a key so that more can follow without changing its order. Only a string
 // needs an end for that.
-func (c *untypedCodec) appendDelimited(to []byte, key unsafe.Pointer) ([]byte, error) {
-	if c.typ.Kind() == reflect.String {
+func (c *Codec) AppendDelimited(to []byte, key unsafe.Pointer) ([]byte, error) {
+	if c.Type.Kind() == reflect.String {
 		return rowcodec.AppendTerminated(to, *(*string)(key)), nil
 	}
-	return c.append(to, key)
+	return c.Append(to, key)
 }
 
-// undelimited returns the usual encoding of a key from appendDelimited.
-func (c *untypedCodec) undelimited(key []byte) []byte {
-	if c.typ.Kind() == reflect.String {
+// Undelimited returns the usual encoding of a key from AppendDelimited.
+func (c *Codec) Undelimited(key []byte) []byte {
+	if c.Type.Kind() == reflect.String {
 		return rowcodec.ReadTerminated(key)
 	}
 	return key
 }
 
-// newValueCodec is the non-generic part of valueCodec. It leaves read unset for a composite type.
-func newValueCodec(t reflect.Type) *untypedCodec {
+// newValueCodec is the non-generic part of ForValue. It leaves Read unset for a composite type.
+func newValueCodec(t reflect.Type) *Codec {
 	if format.IsJSONMarshaler(t) {
 		return compositeValues(t)
 	}
@@ -111,12 +113,12 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !format.IsJSONMarshaler(t.Elem()):
 		return numbersCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
-		return &untypedCodec{
-			typ: t,
-			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+		return &Codec{
+			Type: t,
+			Append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
 				return binary.AppendVarint(to, rowcodec.Signed(v, size)), nil
 			},
-			read: func(from []byte, v unsafe.Pointer) error {
+			Read: func(from []byte, v unsafe.Pointer) error {
 				i, n := binary.Varint(from)
 				if err := checkVarint(n, from); err != nil {
 					return err
@@ -125,12 +127,12 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 			},
 		}
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
-		return &untypedCodec{
-			typ: t,
-			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+		return &Codec{
+			Type: t,
+			Append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
 				return binary.AppendUvarint(to, rowcodec.Unsigned(v, size)), nil
 			},
-			read: func(from []byte, v unsafe.Pointer) error {
+			Read: func(from []byte, v unsafe.Pointer) error {
 				u, n := binary.Uvarint(from)
 				if err := checkVarint(n, from); err != nil {
 					return err
@@ -142,10 +144,10 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 		return fixed(t, func(v unsafe.Pointer) uint64 { return math.Float64bits(float(v, size)) },
 			func(u uint64, v unsafe.Pointer) error { setFloat(v, size, math.Float64frombits(u)); return nil })
 	case kind == reflect.Struct && t.NumField() == 0:
-		return &untypedCodec{
-			typ:    t,
-			append: func(to []byte, _ unsafe.Pointer) ([]byte, error) { return to, nil },
-			read:   func([]byte, unsafe.Pointer) error { return nil },
+		return &Codec{
+			Type:   t,
+			Append: func(to []byte, _ unsafe.Pointer) ([]byte, error) { return to, nil },
+			Read:   func([]byte, unsafe.Pointer) error { return nil },
 		}
 	}
 	return compositeValues(t)
@@ -153,23 +155,23 @@ func newValueCodec(t reflect.Type) *untypedCodec {
 
 // textCodec encodes any string or byte slice type as its bytes. Decoding copies them, because the
 // cursor reuses its buffer for the next block.
-func textCodec(t reflect.Type) *untypedCodec {
+func textCodec(t reflect.Type) *Codec {
 	if t.Kind() == reflect.String {
-		return &untypedCodec{
-			typ:    t,
-			append: func(to []byte, v unsafe.Pointer) ([]byte, error) { return append(to, *(*string)(v)...), nil },
-			read:   func(from []byte, v unsafe.Pointer) error { *(*string)(v) = string(from); return nil },
+		return &Codec{
+			Type:   t,
+			Append: func(to []byte, v unsafe.Pointer) ([]byte, error) { return append(to, *(*string)(v)...), nil },
+			Read:   func(from []byte, v unsafe.Pointer) error { *(*string)(v) = string(from); return nil },
 		}
 	}
-	return &untypedCodec{
-		typ:    t,
-		append: appendBytes,
-		read:   func(from []byte, v unsafe.Pointer) error { *(*[]byte)(v) = append([]byte{}, from...); return nil },
+	return &Codec{
+		Type:   t,
+		Append: AppendBytes,
+		Read:   func(from []byte, v unsafe.Pointer) error { *(*[]byte)(v) = append([]byte{}, from...); return nil },
 	}
 }
 
-// appendBytes appends the []byte that v points to.
-func appendBytes(to []byte, v unsafe.Pointer) ([]byte, error) {
+// AppendBytes appends the []byte that v points to.
+func AppendBytes(to []byte, v unsafe.Pointer) ([]byte, error) {
 	return append(to, *(*[]byte)(v)...), nil
 }
 
@@ -177,15 +179,15 @@ func appendBytes(to []byte, v unsafe.Pointer) ([]byte, error) {
 // the strings keeps the whole allocation alive.
 const arenaBytes = 1 << 10
 
-// withArena returns a codec that decodes short strings into shared allocations, which is cheaper
+// WithArena returns a codec that decodes short strings into shared allocations, which is cheaper
 // than interning them. It returns c for other types. The result is not safe for concurrent use.
-func (c *untypedCodec) withArena() *untypedCodec {
-	if c.typ.Kind() != reflect.String || format.IsJSONMarshaler(c.typ) {
+func (c *Codec) WithArena() *Codec {
+	if c.Type.Kind() != reflect.String || format.IsJSONMarshaler(c.Type) {
 		return c
 	}
 	var room []byte
 	shared := *c
-	shared.read = func(from []byte, v unsafe.Pointer) error {
+	shared.Read = func(from []byte, v unsafe.Pointer) error {
 		text := (*string)(v)
 		if len(from) == 0 || len(from) > arenaBytes/8 {
 			*text = string(from)
@@ -201,14 +203,14 @@ func (c *untypedCodec) withArena() *untypedCodec {
 	return &shared
 }
 
-// borrowing returns a codec whose strings are valid only as long as the bytes that they were read
+// Borrowing returns a codec whose strings are valid only as long as the bytes that they were read
 // from. It returns c for other types, and for those whose marshalers could keep a string.
-func (c *untypedCodec) borrowing() *untypedCodec {
-	if c.typ.Kind() != reflect.String || format.HasMarshaler(c.typ) {
+func (c *Codec) Borrowing() *Codec {
+	if c.Type.Kind() != reflect.String || format.HasMarshaler(c.Type) {
 		return c
 	}
 	borrower := *c
-	borrower.read = func(from []byte, v unsafe.Pointer) error {
+	borrower.Read = func(from []byte, v unsafe.Pointer) error {
 		*(*string)(v) = unsafe.String(unsafe.SliceData(from), len(from))
 		return nil
 	}
@@ -217,10 +219,10 @@ func (c *untypedCodec) borrowing() *untypedCodec {
 
 // textsCodec encodes a []string as its length, followed by the length and bytes of each string. A
 // nil slice is encoded as no bytes.
-func textsCodec(t reflect.Type) *untypedCodec {
-	return &untypedCodec{
-		typ: t,
-		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+func textsCodec(t reflect.Type) *Codec {
+	return &Codec{
+		Type: t,
+		Append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
 			list := *(*[]string)(v)
 			if list == nil {
 				return to, nil
@@ -231,7 +233,7 @@ func textsCodec(t reflect.Type) *untypedCodec {
 			}
 			return to, nil
 		},
-		read: func(from []byte, v unsafe.Pointer) error {
+		Read: func(from []byte, v unsafe.Pointer) error {
 			list := (*[]string)(v)
 			*list = nil
 			if len(from) == 0 {
@@ -258,10 +260,10 @@ func textsCodec(t reflect.Type) *untypedCodec {
 
 // numbersCodec encodes a []int as its length, followed by the difference between each element and
 // the previous one, which is small in a sorted list. A nil slice is encoded as no bytes.
-func numbersCodec(t reflect.Type) *untypedCodec {
-	return &untypedCodec{
-		typ: t,
-		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+func numbersCodec(t reflect.Type) *Codec {
+	return &Codec{
+		Type: t,
+		Append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
 			list := *(*[]int)(v)
 			if list == nil {
 				return to, nil
@@ -274,7 +276,7 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 			}
 			return to, nil
 		},
-		read: func(from []byte, v unsafe.Pointer) error {
+		Read: func(from []byte, v unsafe.Pointer) error {
 			list := (*[]int)(v)
 			*list = nil
 			if len(from) == 0 {
@@ -302,13 +304,13 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 }
 
 // fixed returns a codec that encodes a value as eight big-endian bytes.
-func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, unsafe.Pointer) error) *untypedCodec {
-	return &untypedCodec{
-		typ: t,
-		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, unsafe.Pointer) error) *Codec {
+	return &Codec{
+		Type: t,
+		Append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
 			return binary.BigEndian.AppendUint64(to, get(v)), nil
 		},
-		read: func(from []byte, v unsafe.Pointer) error {
+		Read: func(from []byte, v unsafe.Pointer) error {
 			if len(from) != 8 {
 				return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))
 			}

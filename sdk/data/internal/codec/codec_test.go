@@ -1,4 +1,4 @@
-package data
+package codec
 
 import (
 	"bytes"
@@ -23,14 +23,14 @@ import (
 
 func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
 	t.Helper()
-	keys := keyCodec[K]()
+	keys := ForKey[K]()
 	testrun.Check(t, func(r *rapid.T) {
 		a, b := gen.Draw(r, "a"), gen.Draw(r, "b")
-		x, err := keys.append(nil, &a)
+		x, err := keys.Append(nil, &a)
 		if err != nil {
 			r.Fatal(err)
 		}
-		y, err := keys.append(nil, &b)
+		y, err := keys.Append(nil, &b)
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
 			r.Fatalf("%v and %v compare as %d, and what is written as %d", a, b, want, got)
 		}
 		var back K
-		if err := keys.read(x, &back); err != nil || cmp.Compare(back, a) != 0 {
+		if err := keys.Read(x, &back); err != nil || cmp.Compare(back, a) != 0 {
 			r.Fatalf("%v was read as %v, %v", a, back, err)
 		}
 	})
@@ -60,14 +60,14 @@ func TestKeyCodec_OrdersAsCompareDoes(t *testing.T) {
 
 func sameValue[V comparable](t *testing.T, values ...V) {
 	t.Helper()
-	c := valueCodec[V]()
+	c := ForValue[V]()
 	for _, v := range values {
-		doc, err := c.append([]byte("x"), &v)
+		doc, err := c.Append([]byte("x"), &v)
 		if err != nil {
 			t.Fatal(err)
 		}
 		back := v
-		if err := c.read(doc[1:], &back); err != nil || back != v {
+		if err := c.Read(doc[1:], &back); err != nil || back != v {
 			t.Errorf("%#v was read as %#v, %v", v, back, err)
 		}
 	}
@@ -95,18 +95,18 @@ func TestValueCodec_ReadsLists(t *testing.T) {
 
 func readsLists[E comparable](t *testing.T, gen *rapid.Generator[E]) {
 	t.Helper()
-	c := valueCodec[[]E]()
+	c := ForValue[[]E]()
 	testrun.Check(t, func(r *rapid.T) {
 		list := rapid.OneOf(rapid.SliceOf(gen), rapid.Just([]E(nil))).Draw(r, "list")
-		doc, err := c.append(nil, &list)
+		doc, err := c.Append(nil, &list)
 		if err != nil {
 			r.Fatal(err)
 		}
 		back := make([]E, 1)
-		if err := c.read(doc, &back); err != nil || !slices.Equal(list, back) || (list == nil) != (back == nil) {
+		if err := c.Read(doc, &back); err != nil || !slices.Equal(list, back) || (list == nil) != (back == nil) {
 			r.Fatalf("%v was read as %v, %v", list, back, err)
 		}
-		if len(doc) > 1 && c.read(doc[:len(doc)-1], &back) == nil {
+		if len(doc) > 1 && c.Read(doc[:len(doc)-1], &back) == nil {
 			r.Fatalf("%v was read although its end is missing", list)
 		}
 	})
@@ -115,13 +115,13 @@ func readsLists[E comparable](t *testing.T, gen *rapid.Generator[E]) {
 // TestSharing_ReadsWhatWasWritten checks that strings decoded into the arena are not changed by
 // later reads.
 func TestSharing_ReadsWhatWasWritten(t *testing.T) {
-	c := codec[string]{valueCodec[string]().untyped.withArena()}
+	c := Typed[string]{ForValue[string]().Untyped.WithArena()}
 	got := make([]string, 500)
 	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
 	var block []byte
 	for i := range got {
 		block = append(block[:0], want(i)...)
-		if err := c.read(block, &got[i]); err != nil {
+		if err := c.Read(block, &got[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -137,26 +137,26 @@ func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 func FuzzCodecs(f *testing.F) {
 	seeds := fuzz.Texts("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
-		damagedOrStable(t, valueCodec[[]string](), b)
-		damagedOrStable(t, valueCodec[[]int](), b)
-		damagedOrStable(t, valueCodec[int16](), b)
-		damagedOrStable(t, valueCodec[uint64](), b)
-		damagedOrStable(t, keyCodec[int](), b)
+		damagedOrStable(t, ForValue[[]string](), b)
+		damagedOrStable(t, ForValue[[]int](), b)
+		damagedOrStable(t, ForValue[int16](), b)
+		damagedOrStable(t, ForValue[uint64](), b)
+		damagedOrStable(t, ForKey[int](), b)
 	})
 }
 
-func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
+func damagedOrStable[T any](t *testing.T, c Typed[T], b []byte) {
 	var got, again T
-	err := c.read(b, &got)
+	err := c.Read(b, &got)
 	if errors.Is(err, spill.ErrDamaged) || errors.Is(err, rowcodec.ErrRange) {
 		return
 	}
-	written, writeErr := c.append(nil, &got)
-	if err = errors.Join(err, writeErr, c.read(written, &again)); err != nil || !reflect.DeepEqual(got, again) {
+	written, writeErr := c.Append(nil, &got)
+	if err = errors.Join(err, writeErr, c.Read(written, &again)); err != nil || !reflect.DeepEqual(got, again) {
 		t.Fatalf("%#v came back as %#v, %v", got, again, err)
 	}
 }
 
-func (c codec[T]) append(to []byte, v *T) ([]byte, error) {
-	return c.untyped.append(to, unsafe.Pointer(v))
+func (c Typed[T]) Append(to []byte, v *T) ([]byte, error) {
+	return c.Untyped.Append(to, unsafe.Pointer(v))
 }
