@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
@@ -115,7 +116,7 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 	} else {
 		out = p.loops.collect(p, m, d)
 	}
-	defer out.free()
+	defer out.Free()
 	defer m.abort()
 	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
@@ -126,7 +127,7 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 		return recordCounts{}, fmt.Errorf("write to the store: %w", err)
 	}
 	*c = m.notices
-	c.RecordsEmitted, err = out.finish(w)
+	c.RecordsEmitted, err = out.Finish(w)
 	if p.kind == kindMap {
 		c.RecordsWritten, c.BytesWritten, c.FilesWritten = c.RecordsEmitted, w.RawBytes, min(c.RecordsEmitted, 1)
 	}
@@ -135,18 +136,18 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 
 // mapOutput is a collector without its type parameters.
 type mapOutput interface {
-	finish(w *spill.Writer) (emitted int64, err error)
-	free()
+	Finish(w *spill.Writer) (emitted int64, err error)
+	Free()
 }
 
 func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Partitioner) mapOutput {
-	c := newCollector[K](p.keys, p.values, p.tables, d, f.combine)
+	c := combine.NewCollector[K](p.keys, p.values, p.tables, d, f.combine)
 	if f.order != nil {
 		keys := p.runKeys()
 		keys.Append = p.appendOrdered(f.order(c.Current()))
 		c.Group(keys)
 	}
-	m.records = f.mapper(m, c.emit, &c.err)
+	m.records = f.mapper(m, c.Emit, &c.Err)
 	return c
 }
 

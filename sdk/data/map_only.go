@@ -45,12 +45,12 @@ func (p *program) writeRows(m *mapping, w *spill.Writer) mapOutput {
 // writtenRows is the mapOutput of a Map, which buffers nothing.
 type writtenRows struct{}
 
-func (writtenRows) finish(w *spill.Writer) (int64, error) {
+func (writtenRows) Finish(w *spill.Writer) (int64, error) {
 	err := w.EndBucket()
 	return sum(w.Part.Rows), err
 }
 
-func (writtenRows) free() {}
+func (writtenRows) Free() {}
 
 // collectParts is the last task of a Map, whose runs are the parts of its table.
 func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) {

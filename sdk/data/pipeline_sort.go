@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/lines"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
@@ -35,8 +36,8 @@ type lineSorter struct {
 	buffer  *spill.Buffer
 	memory  spill.Grant
 	// counts is nil for the built-in sum, and once few lines have turned out to repeat.
-	counts    *combineTable[int64]
-	sums      *combineTable[partialSum]
+	counts    *combine.Table[int64]
+	sums      *combine.Table[partialSum]
 	counted   int64 // lines in counts
 	blank     int64 // lines that sum has skipped
 	perBucket []int64
@@ -52,11 +53,11 @@ func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
 	s := &lineSorter{order: lines.NewOrder(p.Separator, p.KeyFields, p.Numeric, p.Descending), builtin: builtin,
 		buffer: spill.NewBuffer(spill.Partitioner{Buckets: buckets}), perBucket: make([]int64, buckets)}
 	if builtin == builtinSum {
-		s.sums = newCombineTable(func(a, b partialSum) partialSum {
+		s.sums = combine.NewTable(func(a, b partialSum) partialSum {
 			return partialSum{a.sum.Add(b.sum), a.lines + b.lines}
 		})
 	} else {
-		s.counts = newCombineTable(func(a, b int64) int64 { return a + b })
+		s.counts = combine.NewTable(func(a, b int64) int64 { return a + b })
 	}
 	s.memory.Reserve(1)
 	return s
@@ -78,16 +79,16 @@ func (s *lineSorter) add(line []byte) error {
 		if !ok {
 			return sdk.Permanent(fmt.Errorf("sum needs a key, a separator and one number on each line, but got %.200q", line))
 		}
-		s.sums.add(key, partialSum{n, 1})
+		s.sums.Add(key, partialSum{n, 1})
 		// A table counts twice, because it is copied into the buffer for sorting.
 		size = 2 * s.sums.Size()
 	case s.counts == nil:
 		s.put(line, 1, nil)
 	case s.builtin == builtinCount:
-		s.counts.add(s.order.Key(line), 1)
+		s.counts.Add(s.order.Key(line), 1)
 		size = 2 * s.counts.Size()
 	default:
-		s.counts.add(line, 1)
+		s.counts.Add(line, 1)
 		size = 2 * s.counts.Size()
 		s.counted++
 		if s.counts.Len() >= duplicatesSample && s.counted < 2*int64(s.counts.Len()) {
@@ -129,16 +130,16 @@ func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
 
 func (s *lineSorter) emptyTable() {
 	if t := s.sums; t != nil {
-		for key, value := range t.all {
+		for key, value := range t.All {
 			s.put(key, value.lines, &value.sum)
 		}
-		t.reset()
+		t.Reset()
 	}
 	if t := s.counts; t != nil {
-		for key, n := range t.all {
+		for key, n := range t.All {
 			s.put(key, *n, nil)
 		}
-		t.reset()
+		t.Reset()
 		s.counted = 0
 	}
 }

@@ -35,7 +35,7 @@ type program struct {
 	order                 *codec.Codec // set by OrderValues
 	stream                streamer     // if set, it replaces loops
 
-	// tables pools the combiner's *combineTable[V], so that a table that has grown serves the next
+	// tables pools the combiner's *combine.Table[V], so that a table that has grown serves the next
 	// split. It is nil if there is no combiner.
 	tables     *sync.Pool
 	reuse      *Reuse // nil if there is no cache

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/combine"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -113,7 +114,7 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 		}
 		fmt.Fprintf(to, "%s\n", params)
 	}
-	if p.combines() && !isFlat(p.values.Type) {
+	if p.combines() && !combine.IsFlat(p.values.Type) {
 		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
 	}
 	if readsExportedColumns(p.input) {

@@ -1,4 +1,5 @@
-package data
+// Package combine collects the output of a mapper, and applies the job's combiner to it.
+package combine
 
 import (
 	"cmp"
@@ -10,21 +11,21 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
-// collector receives the records that a mapper emits, combines them if the job has a combiner, and
+// Collector receives the records that a mapper emits, combines them if the job has a combiner, and
 // writes them sorted.
-type collector[K comparable, V any] struct {
+type Collector[K comparable, V any] struct {
 	keys    *codec.Codec
 	values  *codec.Codec
 	buffer  *spill.Buffer
 	combine func(a, b V) V // may be nil
 	// table combines flat values as they are emitted. Others are encoded, and the buffer combines them.
-	table   *combineTable[V]
+	table   *Table[V]
 	tables  *sync.Pool
 	memory  spill.Grant
 	emitted int64
-	// err is the first error. Records emitted after it are dropped.
-	err error
-	// key and value hold the record being encoded. Taking the address of emit's parameters instead
+	// Err is the first error. Records emitted after it are dropped.
+	Err error
+	// key and value hold the record being encoded. Taking the address of Emit's parameters instead
 	// would allocate.
 	key   K
 	value V
@@ -35,19 +36,19 @@ type collector[K comparable, V any] struct {
 	encoded []byte
 }
 
-// newCollector returns a collector, which the caller must free. combine may be nil.
+// NewCollector returns a collector, which the caller must free. combine may be nil.
 // tables holds the hash tables of earlier collectors with the same combiner.
-func newCollector[K comparable, V any](keys, values *codec.Codec, tables *sync.Pool, d spill.Partitioner,
+func NewCollector[K comparable, V any](keys, values *codec.Codec, tables *sync.Pool, d spill.Partitioner,
 	combine func(a, b V) V,
-) *collector[K, V] {
-	c := &collector[K, V]{keys: keys, values: values, buffer: spill.NewBuffer(d), tables: tables, combine: combine}
+) *Collector[K, V] {
+	c := &Collector[K, V]{keys: keys, values: values, buffer: spill.NewBuffer(d), tables: tables, combine: combine}
 	c.textKeys = keys.Type.Kind() == reflect.String
-	if combine != nil && !isFlat(values.Type) {
+	if combine != nil && !IsFlat(values.Type) {
 		c.buffer.Combiner = c
 	} else if combine != nil {
-		c.table, _ = tables.Get().(*combineTable[V])
+		c.table, _ = tables.Get().(*Table[V])
 		if c.table == nil {
-			c.table = newCombineTable(combine)
+			c.table = NewTable(combine)
 		}
 	}
 	c.memory.Reserve(1)
@@ -55,77 +56,77 @@ func newCollector[K comparable, V any](keys, values *codec.Codec, tables *sync.P
 }
 
 // Group makes the collector sort grouped keys, which the given codec encodes.
-func (c *collector[K, V]) Group(keys *codec.Codec) {
+func (c *Collector[K, V]) Group(keys *codec.Codec) {
 	c.buffer.Grouped = true
 	c.keys = keys
 }
 
 // Current returns where a record's value is while its key is encoded.
-func (c *collector[K, V]) Current() *V { return &c.value }
+func (c *Collector[K, V]) Current() *V { return &c.value }
 
-// free releases the collector's memory and files.
-func (c *collector[K, V]) free() {
+// Free releases the collector's memory and files.
+func (c *Collector[K, V]) Free() {
 	if c.table != nil {
-		c.table.reset()
+		c.table.Reset()
 		c.tables.Put(c.table)
 	}
 	c.buffer.Free()
 	c.memory.Release()
 }
 
-// emit adds a record.
-func (c *collector[K, V]) emit(k K, v V) {
-	if c.err != nil {
+// Emit adds a record.
+func (c *Collector[K, V]) Emit(k K, v V) {
+	if c.Err != nil {
 		return
 	}
 	c.emitted++
 	if c.table != nil {
 		if c.textKeys {
 			text := *(*string)(unsafe.Pointer(&k))
-			c.table.add(unsafe.Slice(unsafe.StringData(text), len(text)), v)
+			c.table.Add(unsafe.Slice(unsafe.StringData(text), len(text)), v)
 		} else {
 			c.key = k
-			if c.encoded, c.err = c.keys.Append(c.encoded[:0], unsafe.Pointer(&c.key)); c.err != nil {
+			if c.encoded, c.Err = c.keys.Append(c.encoded[:0], unsafe.Pointer(&c.key)); c.Err != nil {
 				return
 			}
-			c.table.add(c.encoded, v)
+			c.table.Add(c.encoded, v)
 		}
 		// The table counts twice, because it is copied into the buffer for sorting.
 		if 2*c.table.size > c.memory.Size && !c.memory.Reserve(2*c.table.size) {
-			c.err = c.emptyTable(true)
+			c.Err = c.emptyTable(true)
 		}
 		return
 	}
 	c.key, c.value = k, v
-	if c.err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.err != nil {
+	if c.Err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.Err != nil {
 		return
 	}
 	if size := c.buffer.Size(); size > c.memory.Size && !c.memory.Reserve(size) {
-		c.err = c.buffer.Spill()
+		c.Err = c.buffer.Spill()
 	}
 }
 
 // emptyTable moves the combined records into the sort buffer, and then spills the buffer if toDisk
 // is set.
-func (c *collector[K, V]) emptyTable(toDisk bool) error {
+func (c *Collector[K, V]) emptyTable(toDisk bool) error {
 	key := new([]byte)
-	for k, value := range c.table.all {
+	for k, value := range c.table.All {
 		*key = k
 		if err := c.buffer.Add(codec.AppendBytes, c.values.Append, unsafe.Pointer(key), unsafe.Pointer(value)); err != nil {
 			return err
 		}
 	}
-	c.table.reset()
+	c.table.Reset()
 	if toDisk {
 		return c.buffer.Spill()
 	}
 	return nil
 }
 
-// finish writes all emitted records in sorted order, and returns their number before combining.
-func (c *collector[K, V]) finish(w *spill.Writer) (emitted int64, _ error) {
-	if c.err != nil {
-		return 0, c.err
+// Finish writes all emitted records in sorted order, and returns their number before combining.
+func (c *Collector[K, V]) Finish(w *spill.Writer) (emitted int64, _ error) {
+	if c.Err != nil {
+		return 0, c.Err
 	}
 	w.SetSchemas(c.keys.Schema, c.values.Schema)
 	if c.combine == nil {
@@ -140,7 +141,7 @@ func (c *collector[K, V]) finish(w *spill.Writer) (emitted int64, _ error) {
 }
 
 // combineRecords writes the merger's current bucket, combining the values of each key into one.
-func (c *collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error {
+func (c *Collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error {
 	var key []byte
 	for at := m.First(); at != nil; at = m.First() {
 		key = append(key[:0], at.Key...)
@@ -157,7 +158,7 @@ func (c *collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error
 }
 
 // AddValue implements spill.Combiner.
-func (c *collector[K, V]) AddValue(value []byte, first bool) error {
+func (c *Collector[K, V]) AddValue(value []byte, first bool) error {
 	if first {
 		return c.values.Read(value, unsafe.Pointer(&c.sum))
 	}
@@ -169,7 +170,7 @@ func (c *collector[K, V]) AddValue(value []byte, first bool) error {
 }
 
 // WriteSum implements spill.Combiner.
-func (c *collector[K, V]) WriteSum(w *spill.Writer, key []byte) (err error) {
+func (c *Collector[K, V]) WriteSum(w *spill.Writer, key []byte) (err error) {
 	if c.encoded, err = c.values.Append(c.encoded[:0], unsafe.Pointer(&c.sum)); err != nil {
 		return err
 	}

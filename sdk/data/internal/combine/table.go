@@ -1,4 +1,4 @@
-package data
+package combine
 
 import (
 	"encoding/binary"
@@ -9,10 +9,10 @@ import (
 	"unsafe"
 )
 
-// combineTable is an open-addressing hash table that holds one combined value for each encoded key.
+// Table is an open-addressing hash table that holds one combined value for each encoded key.
 // A Go map would need two lookups to update a value. Entries are stored in insertion order, so the
-// frequent keys, which tend to come first, share cache lines. V must be flat; see isFlat.
-type combineTable[V any] struct {
+// frequent keys, which tend to come first, share cache lines. V must be flat; see IsFlat.
+type Table[V any] struct {
 	combine func(a, b V) V
 	slots   []slot
 	entries []entry[V]
@@ -48,7 +48,7 @@ type slot struct{ hash, at uint32 } // hash 0: empty
 // entry holds the start of its key, which saves short keys a cache miss.
 type entry[V any] struct {
 	head uint64
-	// at is the offset of a long key in combineTable.keys, and size is the key's length.
+	// at is the offset of a long key in Table.keys, and size is the key's length.
 	at, size uint32
 	value    V
 }
@@ -60,22 +60,22 @@ var (
 	headSeed = maphash.String(seed, "")
 )
 
-// newCombineTable returns an empty table.
-func newCombineTable[V any](combine func(a, b V) V) *combineTable[V] {
-	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12)}
-	t.reset()
+// NewTable returns an empty table.
+func NewTable[V any](combine func(a, b V) V) *Table[V] {
+	t := &Table[V]{combine: combine, slots: make([]slot, 1<<12)}
+	t.Reset()
 	return t
 }
 
-// isFlat reports whether a copy of a value of type t refers to no other memory, which the mapper or
+// IsFlat reports whether a copy of a value of type t refers to no other memory, which the mapper or
 // the combiner could change and which the table could not count. A time shares only its zone.
-func isFlat(t reflect.Type) bool {
+func IsFlat(t reflect.Type) bool {
 	switch k := t.Kind(); k {
 	case reflect.Array:
-		return isFlat(t.Elem())
+		return IsFlat(t.Elem())
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if t != reflect.TypeFor[time.Time]() && !isFlat(f.Type) {
+			if t != reflect.TypeFor[time.Time]() && !IsFlat(f.Type) {
 				return false
 			}
 		}
@@ -86,13 +86,13 @@ func isFlat(t reflect.Type) bool {
 }
 
 // Size returns the bytes that the table uses.
-func (t *combineTable[V]) Size() int64 { return t.size }
+func (t *Table[V]) Size() int64 { return t.size }
 
 // Len returns the number of keys, without those that only pending records have.
-func (t *combineTable[V]) Len() int { return len(t.entries) }
+func (t *Table[V]) Len() int { return len(t.entries) }
 
-// reset empties the table, and keeps its memory.
-func (t *combineTable[V]) reset() {
+// Reset empties the table, and keeps its memory.
+func (t *Table[V]) Reset() {
 	clear(t.slots)
 	t.entries, t.keys = t.entries[:0], t.keys[:0]
 	t.pending, t.pendingKeys = t.pending[:0], t.pendingKeys[:0]
@@ -117,8 +117,8 @@ func mix(u uint64) uint64 {
 	return hi ^ lo
 }
 
-// add combines v with the value of a key.
-func (t *combineTable[V]) add(key []byte, v V) {
+// Add combines v with the value of a key.
+func (t *Table[V]) Add(key []byte, v V) {
 	head, size := headOf(key), uint32(len(key))
 	sum := mix(mix(head^headSeed) + uint64(size))
 	if size > headSize {
@@ -139,7 +139,7 @@ func (t *combineTable[V]) add(key []byte, v V) {
 }
 
 // flush combines the pending records, in the order of their arrival.
-func (t *combineTable[V]) flush() {
+func (t *Table[V]) flush() {
 	var at [maxPending]uint32
 	mask, sum := uint32(len(t.slots)-1), uint32(0)
 	for i := range t.pending {
@@ -163,7 +163,7 @@ func (t *combineTable[V]) flush() {
 }
 
 // update combines v with the value of a key. It reads key only if that is longer than its head.
-func (t *combineTable[V]) update(hash uint32, head uint64, size uint32, key []byte, v V) {
+func (t *Table[V]) update(hash uint32, head uint64, size uint32, key []byte, v V) {
 	mask := uint32(len(t.slots) - 1)
 	i := hash & mask
 	for ; t.slots[i].hash != 0; i = (i + 1) & mask {
@@ -187,8 +187,8 @@ func (t *combineTable[V]) update(hash uint32, head uint64, size uint32, key []by
 	}
 }
 
-// all iterates over the keys and their combined values. Both are valid only until the next iteration.
-func (t *combineTable[V]) all(yield func(key []byte, value *V) bool) {
+// All iterates over the keys and their combined values. Both are valid only until the next iteration.
+func (t *Table[V]) All(yield func(key []byte, value *V) bool) {
 	t.flush()
 	short := make([]byte, headSize)
 	for i := range t.entries {
@@ -204,7 +204,7 @@ func (t *combineTable[V]) all(yield func(key []byte, value *V) bool) {
 	}
 }
 
-func (t *combineTable[V]) grow() {
+func (t *Table[V]) grow() {
 	t.size += int64(8 * len(t.slots))
 	old := t.slots
 	t.slots = make([]slot, 2*len(old))
