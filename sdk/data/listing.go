@@ -128,7 +128,7 @@ func (in *Input) listConsistently(ctx context.Context) (listing, error) {
 		for i, f := range before {
 			paths[i] = string(f.Name)
 		}
-		if err := checkMarkers(ctx, paths); err != nil {
+		if err := export.CheckMarkers(ctx, paths); err != nil {
 			return listing{}, err
 		}
 		l, err = in.listOnce(ctx)
@@ -141,7 +141,7 @@ func (in *Input) listConsistently(ctx context.Context) (listing, error) {
 	return listing{}, fmt.Errorf("the part files of %s keep changing while they are listed", in.Pattern)
 }
 
-func isPart(path string) bool { return markerOf(filepath.ToSlash(path)) != "" }
+func isPart(path string) bool { return export.MarkerOf(filepath.ToSlash(path)) != "" }
 
 // parts returns the files that are named like those of an export.
 func (l listing) parts() (parts []listedFile) {

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
@@ -55,16 +56,16 @@ func (o *output) checkRows(ctx context.Context) notice.Check {
 	notices := notice.In(ctx).At(string(o.layout) + " output")
 	medium := notice.Parquet
 	switch {
-	case o.layout == AsJSONLines && o.directories == nil:
+	case o.layout == export.AsJSONLines && o.directories == nil:
 		return notices.Values(o.row, notice.JSON)
-	case o.layout == AsJSONLines:
+	case o.layout == export.AsJSONLines:
 		medium = notice.JSON
-	case o.layout == AsLines:
+	case o.layout == export.AsLines:
 		medium = notice.Lines
-	case o.layout.hasCells():
+	case o.layout.HasCells():
 		medium = notice.CSV
 	}
-	return notices.Columns(o.row, columnsOf(o.row), medium)
+	return notices.Columns(o.row, export.RowColumns(o.row), medium)
 }
 
 // noticedFile is the result of a task that writes a file. mrstats.ExportNotices reads the notices,
@@ -80,7 +81,7 @@ func (o *output) writeNoticing(ctx context.Context, p partition) (noticedFile, e
 	return noticedFile{file, notice.In(ctx).Counters().Noticed}, err
 }
 
-func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]writtenFile, error) {
+func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
 	ctx = notice.Keep(ctx)
 	files, err := o.writeDirectories(ctx, p)
 	if len(files) > 0 {

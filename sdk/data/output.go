@@ -22,13 +22,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
-// name.
-const successMarker = "_SUCCESS"
-
-// skippedName is the output file that lists bad records. Glob patterns skip it, like _SUCCESS.
-const skippedName = "_skipped.jsonl"
-
 // parallelWrites is how many files Table.Write writes at once.
 const parallelWrites = 4
 
@@ -105,7 +98,7 @@ func (s Source[In]) To(folder string) Route[In] { return Route[In]{s, absolute(f
 // with one task per partition. Its name is the MapReduce's name plus the layout, such as words.csv.
 // It panics on invalid arguments, like sdk.NewWorkflow.
 func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In], []File] {
-	if err := layout.check(); err != nil {
+	if err := export.Layout(layout).Check(); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())
 	}
 	return r.exported(r.Name()+"."+string(layout), newOutput[K, Out](layout))
@@ -165,7 +158,7 @@ func onThisMachine(files []File, folder string) []File {
 
 // output exports a table to files. Its methods are the tasks of addSteps.
 type output struct {
-	layout       Layout
+	layout       export.Layout
 	row          reflect.Type // Row[K, V], or Row[NoKey, V] if plain is set
 	keys, values *codec.Codec
 	plain        bool            // the keys are not written
@@ -174,7 +167,7 @@ type output struct {
 
 func newOutput[K comparable, V any](layout Layout) *output {
 	return &output{
-		layout: layout,
+		layout: export.Layout(layout),
 		row:    reflect.TypeFor[Row[K, V]](),
 		keys:   codec.ForKey[K]().Untyped,
 		values: codec.ForValue[V]().Untyped,
@@ -209,14 +202,19 @@ func (p *partition) table() *Stored {
 	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered, KeyType: p.KeyType, ValueType: p.ValueType}
 }
 
+func (o *output) open(folder string) (export.Destination, error) {
+	store, err := Open(folder)
+	return export.Destination{Store: store, Folder: folder, Layout: o.layout}, err
+}
+
 // validate checks the arguments of an export, and opens its destination.
-func (o *output) validate(in exportInput) (destination, error) {
+func (o *output) validate(in exportInput) (export.Destination, error) {
 	if in.Folder == "" {
-		return destination{}, sdk.Permanent(errors.New("no folder was given for the output"))
+		return export.Destination{}, sdk.Permanent(errors.New("no folder was given for the output"))
 	}
 	d, err := o.open(in.Folder)
-	if err == nil && (in.Table.ValueType != codec.LineType || compressors[o.layout] == nil) {
-		err = o.layout.check()
+	if err == nil && (in.Table.ValueType != codec.LineType || export.Compressors[o.layout] == nil) {
+		err = o.layout.Check()
 	}
 	if err != nil {
 		return d, invalidStore(err)
@@ -241,14 +239,14 @@ func (o *output) partitions(in exportInput) []partition {
 	}
 	if t.Skipped > 0 {
 		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, store.PathIn(t.Store, ""))}
-		parts = append(parts, partition{Store: t.Store, Folder: in.Folder, Name: skippedName, Skipped: skipped})
+		parts = append(parts, partition{Store: t.Store, Folder: in.Folder, Name: export.SkippedName, Skipped: skipped})
 	}
 	return parts
 }
 
 // start validates an export and removes _SUCCESS. Both "prepare" and "begin" do that, because the
 // graphs of release 0.5 have only the second.
-func (o *output) start(ctx context.Context, in exportInput) (destination, error) {
+func (o *output) start(ctx context.Context, in exportInput) (export.Destination, error) {
 	d, err := o.validate(in)
 	if err != nil {
 		return d, err
@@ -257,20 +255,20 @@ func (o *output) start(ctx context.Context, in exportInput) (destination, error)
 		return d, err
 	}
 	if o.plain { // for Written it is only a notice
-		if err := d.checkColumns(ctx, nil); err != nil {
+		if err := d.CheckColumns(ctx, nil); err != nil {
 			return d, err
 		}
 	}
-	return d, d.store.Remove(ctx, successMarker)
+	return d, d.Store.Remove(ctx, export.SuccessMarker)
 }
 
 // prepare lists the files to stage.
 func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, error) {
 	d, err := o.start(ctx, in)
-	if err != nil || !d.stages() {
+	if err != nil || !d.Stages() {
 		return []partition{}, err
 	}
-	parts := slices.DeleteFunc(o.partitions(in), func(p partition) bool { return p.Name == skippedName })
+	parts := slices.DeleteFunc(o.partitions(in), func(p partition) bool { return p.Name == export.SkippedName })
 	for i := range parts {
 		parts[i].Name = export.Staged(parts[i].Name)
 	}
@@ -290,10 +288,10 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 		}
 	}
 	// A worker of release 0.5 writes without marking.
-	if err := d.mark(ctx, parts[0].Name); err != nil {
+	if err := d.Mark(ctx, parts[0].Name); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)
 	}
-	return parts, d.store.Remove(ctx, skippedName)
+	return parts, d.Store.Remove(ctx, export.SkippedName)
 }
 
 // write publishes a partition's staged file, or else writes the file.
@@ -303,13 +301,13 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		return File{}, err
 	}
 	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {
-		if err := d.checkColumns(ctx, nil); errors.Is(err, errOtherColumns) {
+		if err := d.CheckColumns(ctx, nil); errors.Is(err, export.ErrOtherColumns) {
 			notice.In(ctx).At("output").Add(err.Error(), 0)
 		}
 	}
 	if p.Staged != nil {
 		// It is gone if an earlier attempt has published it, or if another export has ended since.
-		if err := d.publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
+		if err := d.Publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
 			return newFile(store.PathIn(p.Folder, p.Name), p.Staged.Size), err
 		}
 	}
@@ -319,12 +317,12 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 func (o *output) end(ctx context.Context, files []File, folder string) ([]File, error) {
 	d, err := o.open(folder)
 	if err == nil {
-		err = d.complete(ctx, sizesOf(files))
+		err = d.Complete(ctx, sizesOf(files))
 	}
 	if err != nil {
 		return nil, err
 	}
-	return files, store.WriteFile(ctx, d.store, successMarker, nil, true)
+	return files, store.WriteFile(ctx, d.Store, export.SuccessMarker, nil, true)
 }
 
 func sizesOf(files []File) map[string]int64 {
@@ -373,7 +371,7 @@ func (w workspace) recordInputs(ctx context.Context, blobs Store, splits [][]pie
 }
 
 // checkOutput returns an error if writing the table to the directories would replace its input.
-func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string) error {
+func (t *Stored) checkOutput(ctx context.Context, d export.Destination, dirs ...string) error {
 	if t.Dir == "" {
 		return nil
 	}
@@ -395,12 +393,12 @@ func (t *Stored) checkOutput(ctx context.Context, d destination, dirs ...string)
 	folders := make([]string, len(dirs))
 	targets := make([]fs.FileInfo, len(dirs))
 	for i, dir := range dirs {
-		folders[i] = store.PathIn(d.folder, dir)
+		folders[i] = store.PathIn(d.Folder, dir)
 		targets[i], _ = os.Stat(folders[i])
 	}
 	for _, note := range notes {
 		dir, extension := path.Split(string(note))
-		if !d.layout.replaces(extension) {
+		if !d.Layout.Replaces(extension) {
 			continue
 		}
 		source, _ := os.Stat(dir)

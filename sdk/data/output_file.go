@@ -3,16 +3,12 @@ package data
 import (
 	"bufio"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"reflect"
-	"strings"
-
-	"github.com/klauspost/compress/zstd"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
@@ -27,7 +23,7 @@ func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Curs
 }
 
 // writeFile writes the file p.Name atomically.
-func (o *output) writeFile(ctx context.Context, d destination, p partition,
+func (o *output) writeFile(ctx context.Context, d export.Destination, p partition,
 	records iter.Seq2[*spill.Cursor, error],
 ) (_ File, err error) {
 	defer func() {
@@ -35,10 +31,10 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 			err = fmt.Errorf("write %s: %w", store.PathIn(p.Folder, export.Published(p.Name)), err)
 		}
 	}()
-	if err := d.mark(ctx, p.Name); err != nil {
+	if err := d.Mark(ctx, p.Name); err != nil {
 		return File{}, err
 	}
-	file, err := store.CreateDurable(ctx, d.store, p.Name)
+	file, err := store.CreateDurable(ctx, d.Store, p.Name)
 	if err != nil {
 		return File{}, err
 	}
@@ -47,7 +43,7 @@ func (o *output) writeFile(ctx context.Context, d destination, p partition,
 	switch {
 	case p.Skipped.Skipped > 0:
 		err = copySkipped(ctx, p, counted)
-	case p.Lines && (o.layout == AsLines || compressors[o.layout] != nil): // nothing needs decoding
+	case p.Lines && (o.layout == export.AsLines || export.Compressors[o.layout] != nil): // nothing needs decoding
 		err = o.writeLines(ctx, p, counted)
 	default:
 		err = o.encode(ctx, p, records, counted)
@@ -71,12 +67,12 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 	if o.directories != nil {
 		inFile = reflect.New(plainRow(o.directories.Rest)).Elem()
 	}
-	rows, err := rowWriter(to, o.layout, inFile.Type())
+	rows, err := export.RowWriter(to, o.layout, inFile.Type())
 	if err != nil {
 		return sdk.Permanent(err)
 	}
 	keys, values := o.keys, o.values
-	if o.layout.hasCells() { // their writers keep nothing of a row
+	if o.layout.HasCells() { // their writers keep nothing of a row
 		keys, values = keys.Borrowing(), values.Borrowing()
 	}
 	check := o.checkRows(ctx)
@@ -109,27 +105,13 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 	return cmp.Or(rows.Close(), to.Flush())
 }
 
-// compressors has the compressed layouts of a streaming job's table.
-var compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
-	AsLines + ".gz": func(to io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(to), nil },
-	AsLines + ".zst": func(to io.Writer) (io.WriteCloser, error) {
-		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))
-	},
-}
-
-// replaces reports whether an export in this layout replaces or deletes the parts with an extension.
-func (l Layout) replaces(extension string) bool {
-	other := Layout(strings.TrimPrefix(extension, "."))
-	return other == l || compressors[l] != nil && (other == AsLines || compressors[other] != nil)
-}
-
 // writeLines writes a partition of a streaming job.
 func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
 	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType}
-	if o.layout == AsLines {
+	if o.layout == export.AsLines {
 		return lines.Print(ctx, to, AsLines, -1)
 	}
-	compressed, err := compressors[o.layout](to)
+	compressed, err := export.Compressors[o.layout](to)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,7 @@ package data
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"os"
 	"reflect"
@@ -41,7 +39,7 @@ func (t Table[K, V]) WriteRows(ctx context.Context, folder string, layout Layout
 // includes the arguments, as in sales.rows.csv or sales.rows.parquet.by-day.
 func (r *Reduction[In, K, V, Out]) WrittenRows(layout Layout, by ...string) *sdk.Workflow[Route[In], []File] {
 	o := newOutput[K, Out](layout)
-	if err := cmp.Or(layout.check(), o.dropKeys(by)); err != nil {
+	if err := cmp.Or(export.Layout(layout).Check(), o.dropKeys(by)); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())
 	}
 	return r.exported(r.Name()+rowsSuffix(layout, by), o)
@@ -71,7 +69,7 @@ func (o *output) dropKeys(by []string) error {
 	o.plain = true
 	o.row = plainRow(o.values.Type)
 	var columns []format.Field
-	for _, c := range columnsOf(o.row) {
+	for _, c := range export.RowColumns(o.row) {
 		// JSON would flatten it, and the other layouts would not.
 		if len(by) > 0 && o.row.FieldByIndex(c.Index).Anonymous && c.Type.Kind() == reflect.Pointer {
 			return fmt.Errorf("rows in directories cannot embed the pointer %v: give the field a name", c.Type)
@@ -91,11 +89,11 @@ func (o *output) dropKeys(by []string) error {
 	return err
 }
 
-// scalarText is textOf for strings, numbers, booleans and types with a marshaler. It is nil for
+// scalarText is export.TextOf for strings, numbers, booleans and types with a marshaler. It is nil for
 // other types.
 func scalarText(t reflect.Type) export.Text {
 	if t.Kind() <= reflect.Float64 || t.Kind() == reflect.String || format.HasMarshaler(t) {
-		return textOf(t)
+		return export.TextOf(t)
 	}
 	return nil
 }
@@ -105,7 +103,7 @@ func scalarText(t reflect.Type) export.Text {
 func (o *output) addDirectorySteps(name string, in sdk.Ref[exportInput], folder sdk.Ref[string]) sdk.Ref[[]File] {
 	parts := sdk.Then(in, sdk.NewTask(name+".begin", o.beginDirectories), sdk.StepName("begin"))
 	files := sdk.Each(parts, sdk.NewTask(name+".write", o.writeDirectoriesNoticing), sdk.StepName("write"))
-	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[][]writtenFile, string]) ([]File, error) {
+	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[][]export.WrittenFile, string]) ([]File, error) {
 		files, err := o.endDirectories(ctx, slices.Concat(in.First...), in.Second)
 		return onThisMachine(files, in.Second), err
 	})
@@ -123,7 +121,7 @@ func (o *output) writeAllDirectories(ctx context.Context, in exportInput) (files
 		files, err = o.endDirectories(ctx, slices.Concat(written...), in.Folder)
 	}
 	if err != nil {
-		discardStaged(in.Folder, slices.Concat(written...))
+		export.DiscardStaged(in.Folder, slices.Concat(written...))
 	}
 	return files, err
 }
@@ -135,45 +133,22 @@ type dividedPartition struct {
 	MaxFiles int    `json:"max_files"`
 }
 
-// writtenFile is a result of that task. Its names are relative to the destination.
-type writtenFile struct {
-	Name    string `json:"name"`
-	Size    int64  `json:"size"`
-	Skipped int64  `json:"skipped,omitempty"`
-	// Staged is the file's name until it is published. Changed, its modification time in Unix
-	// nanoseconds, then tells it from the file that it replaces.
-	Staged  string `json:"staged,omitempty"`
-	Changed int64  `json:"changed,omitempty"`
-	// Noticed is set for the first file, and has the notices of all.
-	Noticed map[string]int64 `json:"noticed,omitempty"`
-}
-
-// discardStaged deletes files that will never be published. If that fails, the next export to their
-// directories deletes them.
-func discardStaged(folder string, files []writtenFile) {
-	for _, f := range files {
-		if f.Staged != "" {
-			_ = os.Remove(store.PathIn(folder, f.Staged))
-		}
-	}
-}
-
 func (o *output) beginDirectories(ctx context.Context, in exportInput) (parts []dividedPartition, _ error) {
 	d, err := o.validate(in)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.checkColumns(ctx, o.directories.Names); err != nil {
+	if err := d.CheckColumns(ctx, o.directories.Names); err != nil {
 		return nil, err
 	}
 	for _, p := range o.partitions(in) {
 		parts = append(parts, dividedPartition{p, in.Table.Dir, maxOutputFiles / max(1, len(in.Table.Parts))})
 	}
-	return parts, d.store.Remove(ctx, successMarker)
+	return parts, d.Store.Remove(ctx, export.SuccessMarker)
 }
 
 // writeDirectories writes a partition's files, one at a time.
-func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (files []writtenFile, _ error) {
+func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (files []export.WrittenFile, _ error) {
 	d, err := o.open(p.Folder)
 	if err != nil {
 		return nil, err
@@ -183,7 +158,7 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		files = append(files, file)
 		return err
 	}
-	if p.Name == skippedName {
+	if p.Name == export.SkippedName {
 		err := writeIn("", nil)
 		return files, err
 	}
@@ -197,7 +172,7 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		return nil, err
 	}
 	if err := sorter.Each(writeIn); err != nil {
-		discardStaged(p.Folder, files)
+		export.DiscardStaged(p.Folder, files)
 		return nil, err
 	}
 	return files, nil
@@ -233,11 +208,11 @@ func (o *output) sortRows(ctx context.Context, p dividedPartition, sorter *expor
 }
 
 // writeIn writes the rows that a partition has for one directory.
-func (o *output) writeIn(ctx context.Context, d destination, dir string, p partition,
+func (o *output) writeIn(ctx context.Context, d export.Destination, dir string, p partition,
 	rows iter.Seq2[*spill.Cursor, error],
-) (writtenFile, error) {
-	written := writtenFile{Name: dir + p.Name, Skipped: p.Skipped.Skipped}
-	if d.stages() && p.Name != skippedName {
+) (export.WrittenFile, error) {
+	written := export.WrittenFile{Name: dir + p.Name, Skipped: p.Skipped.Skipped}
+	if d.Stages() && p.Name != export.SkippedName {
 		written.Staged = export.Staged(written.Name)
 	}
 	p.Name = cmp.Or(written.Staged, written.Name)
@@ -254,13 +229,13 @@ func (o *output) writeIn(ctx context.Context, d destination, dir string, p parti
 }
 
 // endDirectories publishes the files, and returns them in the order of their names.
-func (o *output) endDirectories(ctx context.Context, written []writtenFile, folder string) ([]File, error) {
+func (o *output) endDirectories(ctx context.Context, written []export.WrittenFile, folder string) ([]File, error) {
 	d, err := o.open(folder)
 	if err != nil {
 		return nil, err
 	}
-	if d.stages() {
-		if err := d.publishAll(ctx, written); err != nil {
+	if d.Stages() {
+		if err := d.PublishAll(ctx, written); err != nil {
 			return nil, err
 		}
 	}
@@ -273,36 +248,12 @@ func (o *output) endDirectories(ctx context.Context, written []writtenFile, fold
 		return cmp.Or(cmp.Compare(a.Skipped, b.Skipped), cmp.Compare(a.Path, b.Path))
 	})
 	if len(files) == 0 || files[len(files)-1].Skipped == 0 {
-		if err := d.store.Remove(ctx, skippedName); err != nil {
+		if err := d.Store.Remove(ctx, export.SkippedName); err != nil {
 			return nil, err
 		}
 	}
-	if err := d.complete(ctx, sizesOf(files)); err != nil {
+	if err := d.Complete(ctx, sizesOf(files)); err != nil {
 		return nil, err
 	}
-	return files, d.succeedUnlessMarked(ctx)
-}
-
-// publishAll publishes the files that an earlier attempt has not, or none if one of them is lost.
-func (d destination) publishAll(ctx context.Context, files []writtenFile) error {
-	var pending []writtenFile
-	spelling := export.Spelling{}
-	for _, f := range files {
-		if f.Staged == "" {
-			continue
-		}
-		_, err := os.Stat(store.PathIn(d.folder, f.Staged))
-		if errors.Is(err, fs.ErrNotExist) {
-			info, err := os.Stat(store.PathIn(d.folder, f.Name))
-			if err != nil || info.Size() != f.Size || info.ModTime().UnixNano() != f.Changed {
-				return d.missing(f.Name)
-			}
-			continue
-		}
-		if err := cmp.Or(err, spelling.Check(os.DirFS(d.folder), f.Name)); err != nil {
-			return err
-		}
-		pending = append(pending, f)
-	}
-	return store.Concurrently(len(pending), func(i int) error { return d.publish(ctx, pending[i].Staged, pending[i].Name) })
+	return files, d.SucceedUnlessMarked(ctx)
 }

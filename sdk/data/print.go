@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
+	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 	"github.com/fanfold/fanfold/sdk/data/internal/rowcodec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -54,7 +55,7 @@ func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int
 
 // printer returns a function that writes a row, and the schemas that the table's files must have.
 func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value []byte) error, schemas [2]string, err error) {
-	if !layout.hasCells() && layout != AsJSONLines {
+	if !export.Layout(layout).HasCells() && layout != AsJSONLines {
 		return nil, schemas, fmt.Errorf("cannot print the layout %q: use AsLines, AsCSV or AsJSONLines", string(layout))
 	}
 	if t.ValueType != codec.LineType {
@@ -99,8 +100,8 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) fun
 		}
 	}
 	cells := append(keys.columns, values.columns...)
-	renameKeys(cells, len(keys.columns))
-	write := cellWriter(to, layout, cells)
+	export.RenameKeys(cells, len(keys.columns))
+	write := export.CellWriter(to, export.Layout(layout), cells)
 	return func(key, value []byte) (err error) {
 		if cells, err = keys.cells(cells[:0], key); err == nil {
 			cells, err = values.cells(cells, value)
@@ -179,7 +180,7 @@ func shortForm[T any](column string) columnPrinter {
 		c = codec.ForKey[T]()
 	}
 	current := reflect.ValueOf(v).Elem()
-	text := textOf(current.Type())
+	text := export.TextOf(current.Type())
 	return columnPrinter{
 		columns: []string{column},
 		cells: func(to []string, stored []byte) ([]string, error) {

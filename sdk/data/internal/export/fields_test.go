@@ -1,4 +1,4 @@
-package data
+package export
 
 import (
 	"fmt"
@@ -91,7 +91,7 @@ func describeFields(t reflect.Type) string {
 		{Name: "Key", Type: reflect.TypeFor[struct{}]()},
 		{Name: "Value", Type: t},
 	})
-	for _, c := range columnsOf(row) {
+	for _, c := range RowColumns(row) {
 		fmt.Fprintf(&b, "\twritten %q %v\n", c.Name, c.Index[1:])
 	}
 	for _, f := range format.Fields(t) {

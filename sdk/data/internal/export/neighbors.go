@@ -1,4 +1,4 @@
-package data
+package export
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -25,14 +24,14 @@ import (
 const maxNeighbors = 1000
 
 // dataSet yields at least the parts in the destination, and all files in its Hive-style directories.
-func (d destination) dataSet(ctx context.Context) iter.Seq2[Entry, error] {
-	if !d.stages() {
-		return d.store.List(ctx, "")
+func (d Destination) dataSet(ctx context.Context) iter.Seq2[store.Entry, error] {
+	if !d.Stages() {
+		return d.Store.List(ctx, "")
 	}
-	return func(yield func(Entry, error) bool) {
-		entries, err := os.ReadDir(d.folder)
+	return func(yield func(store.Entry, error) bool) {
+		entries, err := os.ReadDir(d.Folder)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			yield(Entry{}, err)
+			yield(store.Entry{}, err)
 			return
 		}
 		prefixes := []string{"part-"}
@@ -42,7 +41,7 @@ func (d destination) dataSet(ctx context.Context) iter.Seq2[Entry, error] {
 			}
 		}
 		for _, prefix := range prefixes {
-			for e, err := range d.store.List(ctx, prefix) {
+			for e, err := range d.Store.List(ctx, prefix) {
 				if !yield(e, err) {
 					return
 				}
@@ -51,36 +50,36 @@ func (d destination) dataSet(ctx context.Context) iter.Seq2[Entry, error] {
 	}
 }
 
-// errOtherColumns is the error of checkColumns.
-var errOtherColumns = errors.New("is of an export with other directory columns, and would be read with the new rows")
+// ErrOtherColumns is the error of CheckColumns.
+var ErrOtherColumns = errors.New("is of an export with other directory columns, and would be read with the new rows")
 
-// checkColumns fails if the destination has parts in directories by other columns than these.
-func (d destination) checkColumns(ctx context.Context, by []string) error {
+// CheckColumns fails if the destination has parts in directories by other columns than these.
+func (d Destination) CheckColumns(ctx context.Context, by []string) error {
 	seen := 0
 	for e, err := range d.dataSet(ctx) {
 		if seen++; err != nil || len(by) == 0 && seen > maxNeighbors {
 			return err
 		}
-		dir, extension := export.SplitPart(e.Name)
-		if columns, ok := export.ColumnsOf(dir); ok && d.layout.replaces(extension) && !slices.Equal(columns, by) {
-			return sdk.Permanent(fmt.Errorf("%q %w: delete that export, or write elsewhere", e.Name, errOtherColumns))
+		dir, extension := SplitPart(e.Name)
+		if columns, ok := ColumnsOf(dir); ok && d.Layout.Replaces(extension) && !slices.Equal(columns, by) {
+			return sdk.Permanent(fmt.Errorf("%q %w: delete that export, or write elsewhere", e.Name, ErrOtherColumns))
 		}
 	}
 	return nil
 }
 
-// succeedUnlessMarked writes _SUCCESS unless another export has left a directory incomplete. Of
+// SucceedUnlessMarked writes _SUCCESS unless another export has left a directory incomplete. Of
 // several exports that end together, the last to remove its markers finds none.
-func (d destination) succeedUnlessMarked(ctx context.Context) error {
+func (d Destination) SucceedUnlessMarked(ctx context.Context) error {
 	for e, err := range d.dataSet(ctx) {
 		if err != nil {
 			return err
 		}
-		if dir, base := path.Split(e.Name); base == export.Marker("."+string(d.layout)) {
+		if dir, base := path.Split(e.Name); base == Marker("."+string(d.Layout)) {
 			const text = "_SUCCESS is not written, because an export to %s is running or has failed"
-			notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.folder, dir)), 0)
+			notice.In(ctx).At("output").Add(fmt.Sprintf(text, store.PathIn(d.Folder, dir)), 0)
 			return nil
 		}
 	}
-	return store.WriteFile(ctx, d.store, successMarker, nil, true)
+	return store.WriteFile(ctx, d.Store, SuccessMarker, nil, true)
 }

@@ -1,16 +1,20 @@
-package data
+package export
 
 import (
 	"bufio"
+	"compress/gzip"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
+	"io"
 	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
@@ -20,31 +24,38 @@ import (
 // Layout is an output file format. Its value is the file extension.
 type Layout string
 
-// Output formats. A row's columns are its key and its value, or their fields if they are
-// structs. Strings and bytes are written verbatim, nil as an empty column, and lists and other
-// composite values as JSON.
+// The layouts that need no other package. Package data documents them.
 const (
-	AsLines Layout = "txt" // tab-separated; a line break or tab in a column is an error
-	// AsCSV writes a header in each file: key, then value or the fields' JSON names.
-	AsCSV Layout = "csv"
-	// AsSpreadsheetCSV is like AsCSV, but puts an apostrophe before a cell that a spreadsheet would
-	// run as a formula. Numbers are unchanged.
+	AsLines          Layout = "txt"
+	AsCSV            Layout = "csv"
 	AsSpreadsheetCSV Layout = "sheet.csv"
-	// AsJSONLines writes {"key":...,"value":...} on each line, or only the value of a row with
-	// [NoKey]. Invalid UTF-8 in strings is replaced.
-	AsJSONLines Layout = "jsonl"
+	AsJSONLines      Layout = "jsonl"
 )
 
-// hasCells reports whether cellWriter writes the layout.
-func (l Layout) hasCells() bool { return l == AsLines || l == AsCSV || l == AsSpreadsheetCSV }
+// HasCells reports whether CellWriter writes the layout.
+func (l Layout) HasCells() bool { return l == AsLines || l == AsCSV || l == AsSpreadsheetCSV }
 
-// check returns an error unless this program can write the layout.
-func (l Layout) check() error {
-	if !l.hasCells() && l != AsJSONLines && format.OutputOf(string(l)) == nil {
+// Check returns an error unless this program can write the layout.
+func (l Layout) Check() error {
+	if !l.HasCells() && l != AsJSONLines && format.OutputOf(string(l)) == nil {
 		return fmt.Errorf("there is no layout %q: use AsLines, AsCSV, AsJSONLines "+
 			"or the layout of package data/parquet", string(l))
 	}
 	return nil
+}
+
+// Compressors has the compressed layouts of a streaming job's table.
+var Compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
+	AsLines + ".gz": func(to io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(to), nil },
+	AsLines + ".zst": func(to io.Writer) (io.WriteCloser, error) {
+		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))
+	},
+}
+
+// Replaces reports whether an export in this layout replaces or deletes the parts with an extension.
+func (l Layout) Replaces(extension string) bool {
+	other := Layout(strings.TrimPrefix(extension, "."))
+	return other == l || Compressors[l] != nil && (other == AsLines || Compressors[other] != nil)
 }
 
 // rowFunc is a format.Writer for a format without a footer.
@@ -53,9 +64,9 @@ type rowFunc func(row reflect.Value) error
 func (f rowFunc) Write(row reflect.Value) error { return f(row) }
 func (f rowFunc) Close() error                  { return nil }
 
-// rowWriter starts a file of rows of the given type. Write errors may appear only when the
+// RowWriter starts a file of rows of the given type. Write errors may appear only when the
 // bufio.Writer is flushed.
-func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
+func RowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
 		documents.SetEscapeHTML(false)
@@ -64,18 +75,18 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 		}
 		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil
 	}
-	columns := columnsOf(row)
-	if !layout.hasCells() {
-		if err := layout.check(); err != nil {
+	columns := RowColumns(row)
+	if !layout.HasCells() {
+		if err := layout.Check(); err != nil {
 			return nil, err
 		}
 		return format.OutputOf(string(layout))(to, columns)
 	}
 	cells, texts := make([]string, len(columns)), make([]func(reflect.Value) (string, error), len(columns))
 	for i, c := range columns {
-		cells[i], texts[i] = c.Name, textOf(c.Type)
+		cells[i], texts[i] = c.Name, TextOf(c.Type)
 	}
-	write := cellWriter(to, layout, cells)
+	write := CellWriter(to, layout, cells)
 	return rowFunc(func(row reflect.Value) (err error) {
 		for i, c := range columns {
 			if cells[i], err = texts[i](row.FieldByIndex(c.Index)); err != nil {
@@ -86,9 +97,9 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	}), nil
 }
 
-// cellWriter starts a file of lines or CSV, and returns a function that writes one row. That may
+// CellWriter starts a file of lines or CSV, and returns a function that writes one row. That may
 // change the cells.
-func cellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
+func CellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
 	if layout == AsLines {
 		return func(cells []string) error { return writeLine(to, cells) }
 	}
@@ -140,9 +151,9 @@ func writeLine(to *bufio.Writer, cells []string) error {
 	return to.WriteByte('\n')
 }
 
-// columnsOf lists the columns of a Row type: the key, then the value. A struct has one column per
+// RowColumns lists the columns of a Row type: the key, then the value. A struct has one column per
 // field.
-func columnsOf(row reflect.Type) []format.Field {
+func RowColumns(row reflect.Type) []format.Field {
 	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type})
 	keys := len(columns)
 	columns = spread(columns, format.Field{Name: "value", Index: []int{1}, Type: row.Field(1).Type})
@@ -150,16 +161,16 @@ func columnsOf(row reflect.Type) []format.Field {
 	for i, c := range columns {
 		names[i] = c.Name
 	}
-	renameKeys(names, keys)
+	RenameKeys(names, keys)
 	for i, name := range names {
 		columns[i].Name = name
 	}
 	return columns
 }
 
-// renameKeys prefixes underscores to the key columns, names[:keys], until they differ from all
+// RenameKeys prefixes underscores to the key columns, names[:keys], until they differ from all
 // later names, ignoring case.
-func renameKeys(names []string, keys int) {
+func RenameKeys(names []string, keys int) {
 	for i := range keys {
 		for slices.ContainsFunc(names[i+1:], func(name string) bool { return strings.EqualFold(name, names[i]) }) {
 			names[i] = "_" + names[i]
@@ -179,8 +190,8 @@ func spread(columns []format.Field, c format.Field) []format.Field {
 	return columns
 }
 
-// textOf returns a function that formats a value of type t as a cell.
-func textOf(t reflect.Type) func(reflect.Value) (string, error) {
+// TextOf returns a function that formats a value of type t as a cell.
+func TextOf(t reflect.Type) func(reflect.Value) (string, error) {
 	switch kind := t.Kind(); {
 	case format.HasMarshaler(t):
 	case kind == reflect.String:
