@@ -6,7 +6,7 @@
 //	[Workers]    sdk/internal_link.go   embedded, sdktest
 //	[Attempts]   sdk/internal_link.go   data
 //	[Functions]  sdk/function_link.go   durable, sdktest
-//	[Data]       sdk/data/submitter.go  sdk
+//	[Data]       sdk/data/input_submitter.go  sdk
 //
 // Package sdk imports this package, so its types appear here as type parameters with the same
 // names. Client stands for *sdk.Client, and Worker for *sdk.Worker. Callers get the
