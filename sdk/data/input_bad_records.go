@@ -102,7 +102,9 @@ func (s *skipper) abort() {
 
 // gatherSkipped concatenates the bad records of all runs into a file with the given name, and
 // enforces the job's limit.
-func gatherSkipped(ctx context.Context, blobs Store, w workspace, runs []run, name string) (all recordCounts, err error) {
+func gatherSkipped(
+	ctx context.Context, blobs Store, w workspace, runs []run, name string,
+) (all recordCounts, err error) {
 	limit := w.Bad
 	var files []string
 	for _, r := range runs {

@@ -305,7 +305,9 @@ func (r *tableRows) Read(v any) error {
 // errDecode marks a row that does not fit its Go type. Retrying cannot help.
 var errDecode = errors.New("cannot decode the rows of the table")
 
-func (r *Row[K, V]) reader(stored codec.RowTypes, notices notice.Boundary) (func(v any, key, value []byte) error, codec.Adapter) {
+func (r *Row[K, V]) reader(
+	stored codec.RowTypes, notices notice.Boundary,
+) (func(v any, key, value []byte) error, codec.Adapter) {
 	keys, values := codec.ForKey[K](), codec.ForValue[V]()
 	return func(v any, key, value []byte) error {
 		row := v.(*Row[K, V])

@@ -107,7 +107,9 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 
 // writeLines writes a partition of a streaming job.
 func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
-	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType}
+	lines := Stored{
+		Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType,
+	}
 	if o.layout == export.AsLines {
 		return lines.Print(ctx, to, AsLines, -1)
 	}

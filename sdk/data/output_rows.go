@@ -89,8 +89,8 @@ func (o *output) dropKeys(by []string) error {
 	return err
 }
 
-// scalarText is export.TextOf for strings, numbers, booleans and types with a marshaler. It is nil for
-// other types.
+// scalarText is export.TextOf for strings, numbers, booleans and types with a marshaler. It is nil
+// for other types.
 func scalarText(t reflect.Type) export.Text {
 	if t.Kind() <= reflect.Float64 || t.Kind() == reflect.String || format.HasMarshaler(t) {
 		return export.TextOf(t)
@@ -103,7 +103,8 @@ func scalarText(t reflect.Type) export.Text {
 func (o *output) addDirectorySteps(name string, in sdk.Ref[exportInput], folder sdk.Ref[string]) sdk.Ref[[]File] {
 	parts := sdk.Then(in, sdk.NewTask(name+".begin", o.beginDirectories), sdk.StepName("begin"))
 	files := sdk.Each(parts, sdk.NewTask(name+".write", o.writeDirectoriesNoticing), sdk.StepName("write"))
-	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[][]export.WrittenFile, string]) ([]File, error) {
+	type endInput = sdk.Pair[[][]export.WrittenFile, string]
+	end := sdk.NewTask(name+".end", func(ctx context.Context, in endInput) ([]File, error) {
 		files, err := o.endDirectories(ctx, slices.Concat(in.First...), in.Second)
 		return onThisMachine(files, in.Second), err
 	})

@@ -165,7 +165,8 @@ func (p *program) scan(ctx context.Context, s split) error {
 	if err != nil {
 		return err
 	}
-	return store.WriteFile(ctx, blobs, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
+	doc = binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli))
+	return store.WriteFile(ctx, blobs, fmt.Sprint(s.Work.Dir, "scan-", s.N), doc, false)
 }
 
 // readScans merges the results of the scan tasks, except for lost ones.

@@ -134,8 +134,8 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// cachedName returns the name of a type in a cache key. Entry has its released name there, whichever
-// package declares it.
+// cachedName returns the name of a type in a cache key. Entry has its released name there,
+// whichever package declares it.
 func cachedName(t reflect.Type) string {
 	name := strings.ReplaceAll(fmt.Sprint(t), "fanfold/sdk/data/internal/store.", "fanfold/sdk/data.")
 	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}

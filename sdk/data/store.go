@@ -21,13 +21,13 @@ const AddressVariable = "FANFOLD_DATA"
 //	type Store interface {
 //		// Create starts writing a file, which is invisible until Commit.
 //		Create(ctx context.Context, name string) (Writer, error)
-//		// Read streams n bytes of a file from an offset, or the rest if n is negative. The error for a
-//		// missing file matches fs.ErrNotExist.
+//		// Read streams n bytes of a file from an offset, or the rest if n is negative. The error
+//		// for a missing file matches fs.ErrNotExist.
 //		Read(ctx context.Context, name string, from, n int64) (io.ReadCloser, error)
 //		// List yields the files whose names begin with prefix, sorted by name.
 //		List(ctx context.Context, prefix string) iter.Seq2[Entry, error]
-//		// Remove deletes a file, or all files below a name that ends in a slash. A missing file is not
-//		// an error.
+//		// Remove deletes a file, or all files below a name that ends in a slash. A missing file
+//		// is not an error.
 //		Remove(ctx context.Context, name string) error
 //	}
 type Store = store.Store

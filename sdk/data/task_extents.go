@@ -56,7 +56,9 @@ func (e extent) open(ctx context.Context, store Store) (_ *spill.Cursor, err err
 }
 
 // openExtents returns a merger over the earlier cursors and the extents, in that order.
-func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt codec.Adapter) (*spill.Merger, error) {
+func openExtents(
+	ctx context.Context, blobs Store, earlier []*spill.Cursor, all []extent, adapt codec.Adapter,
+) (*spill.Merger, error) {
 	cursors := make([]*spill.Cursor, len(all))
 	err := store.Concurrently(len(all), func(i int) (err error) {
 		cursors[i], err = all[i].open(ctx, blobs)
@@ -76,7 +78,9 @@ func openExtents(ctx context.Context, blobs Store, earlier []*spill.Cursor, all 
 // mergeExtents is openExtents for any number of extents with equally many buckets. It first merges
 // as few of them into temporary files as leaves maxMerged. The caller must call done, even after an
 // error.
-func mergeExtents(ctx context.Context, store Store, all []extent, adapt codec.Adapter) (m *spill.Merger, done func(), err error) {
+func mergeExtents(
+	ctx context.Context, store Store, all []extent, adapt codec.Adapter,
+) (m *spill.Merger, done func(), err error) {
 	var files []*spill.File
 	var merged []*spill.Cursor
 	done = func() {

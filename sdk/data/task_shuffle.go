@@ -113,7 +113,9 @@ func eachRun[T any](ctx context.Context, store Store, runs storedValue, visit fu
 }
 
 // extents returns the partition's buckets in each run, and the runs' types by file name.
-func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, types map[string]codec.RowTypes, _ error) {
+func (s *reduceInput) extents(
+	ctx context.Context, store Store,
+) (all []extent, types map[string]codec.RowTypes, _ error) {
 	type typedRun struct {
 		Part Part
 		codec.RowTypes

@@ -34,7 +34,8 @@ func (p *program) runAdapter(stored map[string]codec.RowTypes, notices notice.Bo
 
 func errRedeployed(what, stored, wanted string) error {
 	return sdk.Permanent(fmt.Errorf("finished tasks have written %s of another type, %s instead of %s: "+
-		"submit the job again, because a retry keeps their files", what, codec.ShownType(stored), codec.ShownType(wanted)))
+		"submit the job again, because a retry keeps their files",
+		what, codec.ShownType(stored), codec.ShownType(wanted)))
 }
 
 // tableTypes returns the types of a table's parts, which a deploy may have changed since they were
@@ -57,10 +58,14 @@ func (p *program) tableTypes(made []reduceOutput) (codec.RowTypes, error) {
 			return own, err
 		}
 	}
-	return codec.RowTypes{KeyType: cmp.Or(found.KeyType, own.KeyType), ValueType: cmp.Or(found.ValueType, own.ValueType)}, nil
+	return codec.RowTypes{
+		KeyType:   cmp.Or(found.KeyType, own.KeyType),
+		ValueType: cmp.Or(found.ValueType, own.ValueType),
+	}, nil
 }
 
-// commonType returns the name that describes the bytes of both types, of which either may be unknown.
+// commonType returns the name that describes the bytes of both types, of which either may be
+// unknown.
 func commonType(what, a, b string) (string, error) {
 	switch {
 	case a == "", codec.ReadsAs(a, b):

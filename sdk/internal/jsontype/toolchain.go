@@ -10,7 +10,10 @@ import (
 // interfaces cannot be named in a module for Go 1.26. json.Number has gained such methods, but is
 // encoded as before.
 func hasNewerMethod(t reflect.Type, decoding bool) bool {
-	if !structfield.RewrittenJSON || t.Kind() == reflect.Interface || t == jsonNumberType || t == reflect.PointerTo(jsonNumberType) {
+	if !structfield.RewrittenJSON || t.Kind() == reflect.Interface {
+return false
+}
+if t == jsonNumberType || t == reflect.PointerTo(jsonNumberType) {
 		return false
 	}
 	if t.Kind() != reflect.Pointer {

@@ -21,8 +21,8 @@ type Typed[T any] struct{ Untyped *Codec }
 // Read decodes a key or a value.
 func (c Typed[T]) Read(from []byte, v *T) error { return c.Untyped.Read(from, unsafe.Pointer(v)) }
 
-// Codec encodes the values of one Go type. Numbers, strings and some lists, which most jobs
-// emit, have compact "short forms". All other types are composite, and are encoded by package rowcodec.
+// Codec encodes the values of one Go type. Numbers, strings and some lists, which most jobs emit,
+// have compact "short forms". All other types are composite, and are encoded by package rowcodec.
 type Codec struct {
 	Type reflect.Type
 	// The argument v of Append and Read must point to a value of type Type.

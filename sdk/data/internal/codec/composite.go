@@ -39,7 +39,8 @@ func failing(t reflect.Type, err error) *Codec {
 	}
 }
 
-// EqualsLikeGo reports whether two keys have equal bytes exactly if they are ==. NaN is not == itself.
+// EqualsLikeGo reports whether two keys have equal bytes exactly if they are ==. NaN is not ==
+// itself.
 func (c *Codec) EqualsLikeGo() bool {
 	if c.composite != nil {
 		return c.composite.EqualsLikeGo()

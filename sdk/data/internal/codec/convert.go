@@ -95,8 +95,8 @@ func (c conversion) fromDocuments() rewrite {
 	}
 }
 
-// fromShortForm first gives a value the encoding of package rowcodec, so that a number converts by the
-// same rules on its own and in a struct.
+// fromShortForm first gives a value the encoding of package rowcodec, so that a number converts by
+// the same rules on its own and in a struct.
 func (c conversion) fromShortForm(from *Codec) (rewrite, error) {
 	composite := compositeValues(from.Type)
 	convert, err := c.fromSchema(composite.Schema)

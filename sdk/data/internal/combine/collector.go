@@ -98,7 +98,8 @@ func (c *Collector[K, V]) Emit(k K, v V) {
 		return
 	}
 	c.key, c.value = k, v
-	if c.Err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.Err != nil {
+	c.Err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value))
+	if c.Err != nil {
 		return
 	}
 	if size := c.buffer.Size(); size > c.memory.Size && !c.memory.Reserve(size) {
@@ -112,7 +113,8 @@ func (c *Collector[K, V]) emptyTable(toDisk bool) error {
 	key := new([]byte)
 	for k, value := range c.table.All {
 		*key = k
-		if err := c.buffer.Add(codec.AppendBytes, c.values.Append, unsafe.Pointer(key), unsafe.Pointer(value)); err != nil {
+		err := c.buffer.Add(codec.AppendBytes, c.values.Append, unsafe.Pointer(key), unsafe.Pointer(value))
+		if err != nil {
 			return err
 		}
 	}

@@ -187,7 +187,8 @@ func (t *Table[V]) update(hash uint32, head uint64, size uint32, key []byte, v V
 	}
 }
 
-// All iterates over the keys and their combined values. Both are valid only until the next iteration.
+// All iterates over the keys and their combined values. Both are valid only until the next
+// iteration.
 func (t *Table[V]) All(yield func(key []byte, value *V) bool) {
 	t.flush()
 	short := make([]byte, headSize)

@@ -69,7 +69,8 @@ func pinnedTypes() []reflect.Type {
 			M int `fanfold:"shapeless"`
 		}](),
 	}
-	for _, tag := range []string{"-", "-,", "a b", "a'b", "a\tb", "€", ",string", "n,omitempty", ",omitzero", ",embed"} {
+	tags := []string{"-", "-,", "a b", "a'b", "a\tb", "€", ",string", "n,omitempty", ",omitzero", ",embed"}
+	for _, tag := range tags {
 		for _, t := range []reflect.Type{reflect.TypeFor[int](), reflect.TypeFor[Person]()} {
 			field := reflect.StructField{Name: "F", Type: t, Tag: reflect.StructTag("json:" + strconv.Quote(tag))}
 			types = append(types, reflect.StructOf([]reflect.StructField{field}))

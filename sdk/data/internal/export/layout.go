@@ -52,7 +52,8 @@ var Compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
 	},
 }
 
-// Replaces reports whether an export in this layout replaces or deletes the parts with an extension.
+// Replaces reports whether an export in this layout replaces or deletes the parts with an
+// extension.
 func (l Layout) Replaces(extension string) bool {
 	other := Layout(strings.TrimPrefix(extension, "."))
 	return other == l || Compressors[l] != nil && (other == AsLines || Compressors[other] != nil)

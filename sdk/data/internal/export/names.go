@@ -1,4 +1,4 @@
-// Package export names the files and directories into which a table is written.
+// Package export writes a table's rows in a layout, and names and publishes their files.
 //
 // An output directory has these files:
 //

@@ -55,5 +55,7 @@ func (d Destination) PublishAll(ctx context.Context, files []WrittenFile) error 
 		}
 		pending = append(pending, f)
 	}
-	return store.Concurrently(len(pending), func(i int) error { return d.Publish(ctx, pending[i].Staged, pending[i].Name) })
+	return store.Concurrently(len(pending), func(i int) error {
+		return d.Publish(ctx, pending[i].Staged, pending[i].Name)
+	})
 }

@@ -83,7 +83,8 @@ func UnusedColumn(record reflect.Type, whole Field) Omitted {
 	}
 }
 
-// WritesOtherColumns reports whether an export of a record has columns that are not among its Fields.
+// WritesOtherColumns reports whether an export of a record has columns that are not among its
+// Fields.
 func WritesOtherColumns(record reflect.Type) bool {
 	if record = indirect(record); record.Kind() != reflect.Struct {
 		return false

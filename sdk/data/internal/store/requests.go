@@ -44,8 +44,8 @@ func HasFile(ctx context.Context, store Store, name string) (bool, error) {
 // parallelReads is how many requests a task sends to the store at once.
 const parallelReads = 32
 
-// Concurrently calls read for the numbers below n, until one call fails. It cancels nothing, because
-// the streams that the calls open outlive it.
+// Concurrently calls read for the numbers below n, until one call fails. It cancels nothing,
+// because the streams that the calls open outlive it.
 func Concurrently(n int, read func(i int) error) error {
 	var readers errgroup.Group
 	var taken atomic.Int64

@@ -81,7 +81,8 @@ func reportOnce(unread format.Omitted) func(*format.Decoder) {
 }
 
 // bindRepeated binds the columns with one name by their positions, if the header ends with the
-// columns of an export of the record. Those of a key come before. It returns the fields it has bound.
+// columns of an export of the record. Those of a key come before. It returns the fields it has
+// bound.
 func (b *binding) bindRepeated(record reflect.Type) (bound []format.Field) {
 	written := format.Written(record)
 	first := len(b.names) - len(written)
