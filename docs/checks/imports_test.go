@@ -68,9 +68,20 @@ var kernelOrder = [][]string{
 	{"fsm/kernel"},
 }
 
-// kernelRank returns the line of a package in kernelOrder, or -1.
-func kernelRank(pkg string) int {
-	return slices.IndexFunc(kernelOrder, func(line []string) bool { return slices.Contains(line, pkg) })
+// dataOrder lists the layers of map-reduce in the same way.
+var dataOrder = [][]string{
+	{"sdk/internal/structfield"},
+	{"sdk/data/internal/format", "sdk/data/internal/store"},
+	{"sdk/data/internal/rowcodec", "sdk/data/internal/spill", "sdk/data/internal/text"},
+	{"sdk/data/internal/notice"},
+	{"sdk/data/internal/codec"},
+	{"sdk/data/internal/combine", "sdk/data/internal/export"},
+	{"sdk/data"},
+}
+
+// rankIn returns the line of a package in an order, or -1.
+func rankIn(order [][]string, pkg string) int {
+	return slices.IndexFunc(order, func(line []string) bool { return slices.Contains(line, pkg) })
 }
 
 // bans forbid what layers cannot express: third-party packages, and calls. "a/..." matches the
@@ -120,9 +131,9 @@ func TestImports_FollowTheLayers(t *testing.T) {
 	for _, p := range problems {
 		t.Error(p)
 	}
-	for _, pkg := range slices.Concat(kernelOrder...) {
+	for _, pkg := range slices.Concat(slices.Concat(kernelOrder, dataOrder)...) {
 		if _, err := fs.Stat(root, pkg); err != nil {
-			t.Errorf("kernelOrder: %v", err)
+			t.Errorf("kernelOrder or dataOrder: %v", err)
 		}
 	}
 	if files < 10 {
@@ -243,8 +254,11 @@ func (l importRules) checkFile(name string, src []byte) (problems []string) {
 			return append(problems, err.Error())
 		}
 		if inside, ok := strings.CutPrefix(target, module+"/"); ok {
-			if rank := kernelRank(pkg); rank >= 0 && kernelRank(inside) >= rank {
+			if rank := rankIn(kernelOrder, pkg); rank >= 0 && rankIn(kernelOrder, inside) >= rank {
 				add(spec.Pos(), "%s may not import %s, which does not precede it in kernelOrder (docs/checks/imports_test.go)", pkg, inside)
+			}
+			if rank := rankIn(dataOrder, pkg); rank >= 0 && rankIn(dataOrder, inside) >= rank {
+				add(spec.Pos(), "%s may not import %s, which does not precede it in dataOrder", pkg, inside)
 			}
 			if to, ok := l.layer(inside); ok && !l.below[layer][to] {
 				add(spec.Pos(), "%s may not import %s: layer %s is not above %s; "+
