@@ -195,3 +195,47 @@ func BenchmarkRead(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(orders)), "ns/row")
 }
+
+// readBack writes a row with the columns of an export, and reads it as a T.
+func readBack[T, From any](t *testing.T, row From) (got T, unread []format.Omitted) {
+	t.Helper()
+	var file bytes.Buffer
+	w, err := newWriter(&file, format.Written(reflect.TypeFor[From]()))
+	must(t, err)
+	must(t, w.Write(reflect.ValueOf(&row).Elem()))
+	must(t, w.Close())
+	rows, err := open(bytes.NewReader(file.Bytes()), int64(file.Len()), 0, math.MaxInt64)
+	must(t, err)
+	defer rows.Close()
+	_, err = rows.Next()
+	must(t, err)
+	must(t, rows.Read(&got))
+	return got, rows.(format.Omitting).Unread()
+}
+
+func TestRead_AcceptsTheColumnOfAnEmbeddedPointer(t *testing.T) {
+	type Sale struct{ ID int }
+	type Contact struct {
+		ID    int
+		Email string `json:",omitempty"`
+	}
+	type lead struct {
+		Sale
+		*Contact
+	}
+	for _, want := range []lead{{Sale{1}, &Contact{2, "a"}}, {Sale{1}, &Contact{}}, {Sale{1}, nil}} {
+		if got, unread := readBack[lead](t, want); !reflect.DeepEqual(got, want) || len(unread) > 0 {
+			t.Errorf("got %+v, want %+v; unread: %v", got, want, unread)
+		}
+	}
+	if got, _ := readBack[lead](t, struct{ Contact string }{"Bob"}); got.Contact != nil {
+		t.Errorf("an unrelated column was read as %+v", got.Contact)
+	}
+	both := struct {
+		Email string
+		*Contact
+	}{"a", &Contact{Email: "b"}}
+	if got, unread := readBack[lead](t, both); got.Email != "a" || len(unread) != 1 {
+		t.Errorf("a file with both forms gives %+v; unread: %v", got.Contact, unread)
+	}
+}
