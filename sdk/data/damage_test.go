@@ -48,8 +48,10 @@ func before(task string, f func()) sdk.WorkerConfig {
 	}}}
 }
 
-func TestMapReduce_RecomputesLostMapOutput(t *testing.T) {
-	text, want := some(5000)
+func TestMapReduce_RecomputesLostMapOutput(t *testing.T) { recomputesLostMapOutput(t, quick) }
+
+func recomputesLostMapOutput(t *testing.T, e effort) {
+	text, want := some(pick(e, 300, 5000))
 	for name, harm := range map[string]func(path string, data []byte) error{
 		"deleted":   func(path string, _ []byte) error { return os.Remove(path) },
 		"cut short": func(path string, data []byte) error { return os.WriteFile(path, data[:len(data)/2], 0o644) },
@@ -62,7 +64,7 @@ func TestMapReduce_RecomputesLostMapOutput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := store(t)
 			source := data.Lines(filepath.Join(texts(t, map[string]string{"a": text}), "a"))
-			source.SplitBytes = 20_000
+			source.SplitBytes = pick[int64](e, 2500, 20_000)
 			harmed := 0
 			table, err := run(t, words, source, before("words.reduce", func() {
 				for _, path := range filesBelow(t, dir) {

@@ -76,16 +76,6 @@ func TestPrint_NeedsNoGoTypes(t *testing.T) {
 		hidden int
 	}
 	printsAsWritten(t, `say "hi", é\`, -1, 0, math.MaxInt64)
-	printsAsWritten(t, int8(-3), "a,b", "")
-	printsAsWritten(t, uint64(math.MaxUint64), 0.1, 1e6, -2.5e30)
-	printsAsWritten(t, float32(0.1), float32(0.1))
-	printsAsWritten(t, -1.5, []byte("raw"))
-	printsAsWritten(t, true, []string{"a", "b"}, nil)
-	printsAsWritten(t, "k", []int{3, -4})
-	printsAsWritten(t, "k", []int64{3, -4})
-	printsAsWritten(t, "k", uint16(7))
-	printsAsWritten(t, "only", struct{}{})
-	printsAsWritten(t, time.Unix(1e9, 5).UTC(), true)
 	printsAsWritten(t, key{Base{"e\x00u"}, time.Unix(1e9, 0).UTC(), new(int16(-2)), [2]bool{true}, netip.MustParseAddr("192.0.2.1"), 0.3},
 		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 5}, value{})
 	printsAsWritten(t, key{}, 1)

@@ -79,11 +79,13 @@ func (s watchedStore) List(ctx context.Context, prefix string) iter.Seq2[data.En
 	return s.Store.List(ctx, prefix)
 }
 
-func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture(t *testing.T) {
+func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture(t *testing.T) { neverReadsAMixture(t, quick) }
+
+func neverReadsAMixture(t *testing.T, e effort) {
 	onSite(t, func(s site) {
 		_, old := finished(s, editions, data.List("old", "old", "old"))
 		_, next := finished(s, editions, data.List("new", "new"))
-		for _, by := range [][]string{nil, {"Day"}} {
+		for _, by := range pick(e, [][]string{nil}, [][]string{nil, {"Day"}}) {
 			var left atomic.Int64
 			out := watchStore(s.TempDir(), func(operation, _ string) error {
 				if operation == "change" && left.Add(-1) < 0 {

@@ -142,9 +142,13 @@ func TestWriteRows_LimitsFiles(t *testing.T) {
 	if files, err := table.WriteRows(t.Context(), out, data.AsCSV, "city"); err != nil || len(files) != 21 {
 		t.Errorf("%d files, %v", len(files), err)
 	}
-	table.Parts = append(table.Parts, make([]data.Part, 9_999)...)
+	for i := len(rows); i <= 400; i++ {
+		rows = append(rows, data.Row[int, cityTotal]{Value: cityTotal{City: fmt.Sprint(i)}})
+	}
+	table = tableOf(t, rows...)
+	table.Parts = append(table.Parts, make([]data.Part, 499)...)
 	_, err := table.WriteRows(t.Context(), out, data.AsCSV, "city")
-	wantError(t, err, "more than 20 directories")
+	wantError(t, err, "more than 400 directories")
 }
 
 func TestWriteRows_BesideOtherExports(t *testing.T) {

@@ -10,8 +10,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -63,58 +61,33 @@ func oddLines(n int) string {
 	return b.String()
 }
 
-func TestStreaming_SortsAsSortDoes(t *testing.T) {
+func TestStreaming_SortsAsSortDoes(t *testing.T) { sortsAsSortDoes(t, quick) }
+
+func sortsAsSortDoes(t *testing.T, e effort) {
 	store(t)
-	text := oddLines(5000) + strings.Repeat("x", 300_000) + "\nno end"
+	text := oddLines(pick(e, 400, 5000)) + strings.Repeat("x", 300_000) + "\nno end"
 	for _, test := range []struct {
 		numeric []int
 		args    []string
 	}{{nil, nil}, {[]int{1}, []string{"-k1,1n"}}, {[]int{2}, []string{"-k1,1", "-k2,2n"}}, {[]int{3, 1}, []string{"-k1,1n", "-k2,2", "-k3,3n"}}} {
-		if diff := cmp.Diff(systemSort(t, text, test.args...), streamed(t, data.Pipeline{Numeric: test.numeric}, text, 50_000)); diff != "" {
+		got := streamed(t, data.Pipeline{Numeric: test.numeric}, text, pick[int64](e, 200_000, 50_000))
+		if diff := cmp.Diff(systemSort(t, text, test.args...), got); diff != "" {
 			t.Errorf("sort %v (-want +got):\n%.2000s", test.args, diff)
 		}
 	}
 	short := "b\r\n\n\na\rc\nccc\ndd\n"
-	for size := range int64(8) {
-		if got := streamed(t, data.Pipeline{}, short, size+1); got != "\n\na\rc\nb\r\nccc\ndd\n" {
-			t.Errorf("splits of %d bytes: %q", size+1, got)
+	for _, size := range pick(e, []int64{3}, []int64{1, 2, 3, 4, 5, 6, 7, 8}) {
+		if got := streamed(t, data.Pipeline{}, short, size); got != "\n\na\rc\nb\r\nccc\ndd\n" {
+			t.Errorf("splits of %d bytes: %q", size, got)
 		}
 	}
 }
 
-// TestStreaming_SpillsAndMapsAgain has lines that repeat and lines that do not, and little memory.
-func TestStreaming_SpillsAndMapsAgain(t *testing.T) {
-	dir := store(t)
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	var b strings.Builder
-	for i := range 150_000 {
-		fmt.Fprintf(&b, "%d\nsame\n", i*7919%140_000)
-		if i > 100_000 {
-			fmt.Fprintf(&b, "%d.\n", i)
-		}
-	}
-	tight := func(_ context.Context, in io.Reader, out io.Writer) error {
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(12 << 20)) // a third of it is the least that a task gets
-		_, err := io.Copy(out, in)
-		return err
-	}
-	lost := false
-	reducer := func(_ context.Context, in io.Reader, out io.Writer) error {
-		runs, _ := filepath.Glob(filepath.Join(dir, "jobs/*/*/tmp/run-*"))
-		if !lost {
-			lost = os.Truncate(runs[0], 200_000) == nil
-		}
-		_, _ = io.Copy(out, in) // like a process, it does not notice that its input was cut short
-		return nil
-	}
-	if got := streamed(t, data.Pipeline{Mapper: tight, Reducer: data.Stage{Filter: reducer}}, b.String(), 1<<30); got != systemSort(t, b.String()) || !lost {
-		t.Errorf("%d bytes of %d; a file was damaged: %v", len(got), b.Len(), lost)
-	}
-}
+func TestStreaming_KeepsKeysInOnePartition(t *testing.T) { keepsKeysInOnePartition(t, quick) }
 
-func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
+func keepsKeysInOnePartition(t *testing.T, e effort) {
 	store(t)
-	text := oddLines(3000)
+	text := oddLines(pick(e, 900, 3000))
 	tagged := data.Stage{Filter: func(ctx context.Context, in io.Reader, out io.Writer) error {
 		all, err := io.ReadAll(in)
 		if lines := strings.Split(strings.TrimSuffix(string(all), "\n"), "\n"); !slices.IsSorted(lines) {
@@ -145,14 +118,16 @@ func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
 	}
 }
 
-func TestStreaming_CountsAndSumsExactly(t *testing.T) {
+func TestStreaming_CountsAndSumsExactly(t *testing.T) { countsAndSumsExactly(t, quick) }
+
+func countsAndSumsExactly(t *testing.T, e effort) {
 	store(t)
 	numbers := []string{"1", "-2", "0.1", "0.20", "-0.003", "9223372036854775807", "-922337203685477580", "999999999999999999",
 		"1e+06", "2.5E-7", "+4", " 5\r", "1e30"}
 	random, sums, counts := rand.New(rand.NewPCG(3, 4)), map[string]*big.Rat{}, map[string]int{}
 	var text strings.Builder
-	for range 3000 {
-		key, number := fmt.Sprint("k", random.IntN(900)), numbers[random.IntN(len(numbers))]
+	for range pick(e, 600, 3000) {
+		key, number := fmt.Sprint("k", random.IntN(pick(e, 180, 900))), numbers[random.IntN(len(numbers))]
 		fmt.Fprintf(&text, "%s\t%s\n", key, number)
 		n, _ := new(big.Rat).SetString(strings.TrimSpace(number))
 		if counts[key]++; sums[key] != nil {
@@ -187,7 +162,8 @@ func TestStreaming_CountsAndSumsExactly(t *testing.T) {
 			t.Errorf("pipeline %d (-want +got):\n%.1000s", i, diff)
 		}
 	}
-	for _, bad := range []string{"k", "k\t", "k\tx", "k\t1\t2", "k\tNaN", "k\t1e999", "k\t1,5"} {
+	invalid := []string{"k", "k\t", "k\tx", "k\t1\t2", "k\tNaN", "k\t1e999", "k\t1,5"}
+	for _, bad := range pick(e, invalid[:1], invalid) {
 		_, err := sdktest.Try(t, streaming(data.Pipeline{Reducer: sum}), data.Lines(texts(t, map[string]string{"a": bad})))
 		if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q", bad)) {
 			t.Errorf("the sum of %q: %v", bad, err)

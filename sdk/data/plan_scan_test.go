@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -25,7 +26,9 @@ func skewOf(table data.Stored, partitions int) (skew float64) {
 	return skew
 }
 
-func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
+func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) { balancesASort(t, quick) }
+
+func balancesASort(t *testing.T, e effort) {
 	dir := store(t)
 	sorted := data.Sort("sorted", func(ctx context.Context, line string, emit func(string, int)) error {
 		if sdk.Info(ctx).Step == "plan" {
@@ -52,7 +55,10 @@ func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
 		"filtered":   {"a": strings.ReplaceAll(lines(0, 1000, 1, 0), "\n", strings.Repeat("\n", 300))},
 		"mixed":      {"a.gz": packed.String(), "b": lines(100_000, 10_000, 7919, 100)},
 	}
-	if os.Getenv("FANFOLD_TEST_NIGHTLY") != "" {
+	if e == quick {
+		delete(cases, "compressed")
+		delete(cases, "filtered")
+	} else if testrun.Nightly() {
 		cases["seeked"] = map[string]string{"a": lines(0, 1_000_000, 1, 100), "b": lines(2_000_000, 10_000, 1, 5000)}
 		cases["long lines"] = map[string]string{"a": lines(0, 5000, 1, 30_000)}
 		cases["equal files"] = map[string]string{}

@@ -8,12 +8,12 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -173,10 +173,12 @@ func randomThings(t *testing.T, r *rand.Rand, n int) (rows []thingRow, _ data.So
 	return rows, data.JSONLines[thingRow](texts(t, map[string]string{"a": text.String()}))
 }
 
-func TestRandomPipelines_EqualPlainGo(t *testing.T) {
+func TestRandomPipelines_EqualPlainGo(t *testing.T) { pipelinesEqualPlainGo(t, quick) }
+
+func pipelinesEqualPlainGo(t *testing.T, e effort) {
 	store(t)
-	seeds := uint64(2)
-	if os.Getenv("FANFOLD_TEST_NIGHTLY") != "" {
+	seeds := pick[uint64](e, 1, 2)
+	if testrun.Nightly() && e == thorough {
 		seeds = 20
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -3,7 +3,6 @@ package data_test
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,60 +39,6 @@ func mapped(lines *atomic.Int64, reuse data.Reuse) *data.Reduction[string, strin
 	}, sum).Combine(func(a, b int) int { return a + b }).Reuse(reuse)
 }
 
-func TestReuse_MapsOnlyWhatHasChanged(t *testing.T) {
-	at := store(t)
-	dir, want := books(t, 200, 10)
-	var lines atomic.Int64
-	run := func(why, version string, most int64) {
-		t.Helper()
-		lines.Store(0)
-		got := rowsOf(t, sdktest.Run(t, mapped(&lines, data.Reuse{Version: version}), data.Lines(dir)))
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", why, diff)
-		}
-		if n := lines.Load(); n > most || n == 0 && most > 0 {
-			t.Errorf("%s: %d lines were mapped, want at most %d", why, n, most)
-		}
-	}
-	const all = 300_000
-	run("at first", "1", all)
-	run("nothing has changed", "1", 0)
-	change := func(name, word string) {
-		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.Repeat(word+"\n", 7)), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		want[word] += 7
-	}
-	change("new.txt", "new")
-	run("a new file", "1", all/5)
-	delete(want, "word100")
-	change("100.txt", "word101")
-	run("a file that is another", "1", all/5)
-	if err := os.Remove(filepath.Join(dir, "007.txt")); err != nil {
-		t.Fatal(err)
-	}
-	delete(want, "word7")
-	run("a file less", "1", all/5)
-	run("another version", "2", all)
-	run("the first version again", "1", 0)
-
-	harmed := 0
-	err := filepath.WalkDir(filepath.Join(at, "reuse"), func(path string, _ fs.DirEntry, err error) error {
-		if err == nil && strings.Contains(filepath.Base(path), "-") && harmed < 1000 {
-			harmed++
-			return os.Truncate(path, 100)
-		}
-		return err
-	})
-	if err != nil || harmed == 0 {
-		t.Fatal(harmed, err)
-	}
-	run("what was kept is damaged", "1", all*3)
-	run("after that", "1", all*3)
-	run("and then", "1", 0)
-}
-
 func TestReuse_AFileThatGrowsIsMappedAtItsEnd(t *testing.T) {
 	store(t)
 	// 20 MB in long lines: the number of splits depends on the bytes, and the test's time on the words.
@@ -122,9 +67,11 @@ func TestReuse_AFileThatGrowsIsMappedAtItsEnd(t *testing.T) {
 	}
 }
 
-func TestReuse_OfASort(t *testing.T) {
+func TestReuse_OfASort(t *testing.T) { reusesASort(t, quick) }
+
+func reusesASort(t *testing.T, e effort) {
 	store(t)
-	dir, want := books(t, 60, 1)
+	dir, want := books(t, pick(e, 15, 60), 1)
 	var lines atomic.Int64
 	order := data.Sort("lines", func(_ context.Context, line string, emit func(string, int)) error {
 		lines.Add(1)

@@ -59,7 +59,9 @@ func (in *inbox) taken() (texts []string) {
 	return texts
 }
 
-func TestWatch_EachFileHasOneJobWhoeverDies(t *testing.T) {
+func TestWatch_EachFileHasOneJobWhoeverDies(t *testing.T) { eachFileHasOneJob(t, quick) }
+
+func eachFileHasOneJob(t *testing.T, e effort) {
 	dir := texts(t, map[string]string{"old.txt": "there before", "other.md": "no match", ".hidden.txt": "no match"})
 	put := func(name, text string) {
 		t.Helper()
@@ -71,7 +73,7 @@ func TestWatch_EachFileHasOneJobWhoeverDies(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		in := newInbox()
 		first := c.StartWorker(sdk.WorkerConfig{}, in.take, in.watch(c.Client()))
-		every := sdk.Schedule{Name: "inbox", Every: 10 * time.Second}
+		every := sdk.Schedule{Name: "inbox", Every: pick(e, 25*time.Second, 10*time.Second)}
 		if err := in.watch(c.Client()).Schedule(t.Context(), c.Client(), data.Files(filepath.Join(dir, "*.txt")), every); err != nil {
 			t.Fatal(err)
 		}

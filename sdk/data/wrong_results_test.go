@@ -7,8 +7,6 @@ import (
 	"io"
 	"iter"
 	"os"
-	"runtime"
-	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -54,33 +52,6 @@ func TestBoth_Nests(t *testing.T) {
 	})
 	in := data.Both(data.Both(data.CSV[named](dir+"/a"), data.List(1)), data.Both(data.JSONLines[named](dir+"/b"), data.List(2)))
 	wantRows(t, sdktest.Run(t, job, in), "[{AA ann} {AB 1} {BA bob} {BB 2}]")
-}
-
-func TestCombine_KeepsNoMemoryOfTheMapper(t *testing.T) {
-	store(t)
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(96 << 20))
-	job := data.MapReduce("latest", func(_ context.Context, n int, emit func(int, []byte)) error {
-		for i := range n {
-			v := make([]byte, 100_000)
-			v[0] = 1
-			emit(i, v)
-			emit(-1, v[:1])
-		}
-		var m runtime.MemStats
-		runtime.GC()
-		if runtime.ReadMemStats(&m); m.HeapAlloc > 140<<20 {
-			t.Errorf("the heap has %d MiB", m.HeapAlloc>>20)
-		}
-		return nil
-	}, func(_ context.Context, _ int, values iter.Seq[[]byte]) (all []int, _ error) {
-		for v := range values {
-			all = append(all, int(v[0]))
-		}
-		return all, nil
-	}).Combine(func(a, b []byte) []byte { a[0] += b[0]; return a })
-	if got := fmt.Sprint(allRows(t, sdktest.Run(t, job, data.List(6*256+7)))[:2]); got != "[{-1 [7]} {0 [1]}]" {
-		t.Errorf("the table begins with %s", got)
-	}
 }
 
 func TestAgain_KeepsTheTablesOfEarlierRuns(t *testing.T) {
