@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
@@ -21,12 +21,12 @@ func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*te
 	if err := write(fs); err != nil {
 		f.Fatal(err)
 	}
-	seed, err := durable.ReadFile(fs, name)
+	seed, err := atomicfile.ReadFile(fs, name)
 	if err != nil {
 		f.Fatal(err)
 	}
 	fuzz.Batch{Seeds: [][]byte{seed}}.Fuzz(f, func(t *testing.T, content []byte) {
-		if err := durable.WriteFile(fs, "/", name, bytes.Clone(content)); err != nil {
+		if err := atomicfile.WriteFile(fs, "/", name, bytes.Clone(content)); err != nil {
 			t.Fatal(err)
 		}
 		read(t, fs, content)
@@ -40,7 +40,7 @@ func FuzzReadIdentity(f *testing.F) {
 	want.Sum = want.Checksum()
 	fuzzFile(f, datadir.IdentityFile, func(fs vfs.FS) error { return datadir.WriteIdentity(fs, "/", want) }, func(t *testing.T, fs vfs.FS, _ []byte) {
 		got, found, err := datadir.ReadIdentity(fs, "/")
-		if !errors.Is(err, durable.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (!found || got != want && got.Sum != 0) {
+		if !errors.Is(err, atomicfile.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (!found || got != want && got.Sum != 0) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 	})
@@ -52,7 +52,7 @@ func FuzzCurrent(f *testing.F) {
 	fuzzFile(f, datadir.CurrentFile, func(fs vfs.FS) error { return (&datadir.StateDir{FS: fs, Path: "/"}).SetCurrent(want) },
 		func(t *testing.T, fs vfs.FS, content []byte) {
 			got, err := (&datadir.StateDir{FS: fs, Path: "/"}).Current()
-			if !errors.Is(err, durable.ErrCorrupt) && got != want && (got.Number == 0 || len(bytes.Fields(content)) != 2) {
+			if !errors.Is(err, atomicfile.ErrCorrupt) && got != want && (got.Number == 0 || len(bytes.Fields(content)) != 2) {
 				t.Fatalf("%+v, %v", got, err)
 			}
 		})
@@ -70,7 +70,7 @@ func FuzzReadAmendments(f *testing.F) {
 		return err
 	}, func(t *testing.T, fs vfs.FS, _ []byte) {
 		got, err := datadir.ReadOverrides(fs, "/")
-		if !errors.Is(err, durable.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (err != nil || !reflect.DeepEqual(got.Entries, want.Entries)) {
+		if !errors.Is(err, atomicfile.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (err != nil || !reflect.DeepEqual(got.Entries, want.Entries)) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 	})

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -100,7 +100,7 @@ func TestBallast_IsDeletedOnlyOnAFullDisk(t *testing.T) {
 			free.Store(freeMiB)
 			w.startGauged(free, "n1")
 			disk := w.leader("n1").disk
-			if err := errors.Join(durable.WriteFile(disk, "/data", diskguard.BallastFile, []byte("x")), w.stop("n1")); err != nil {
+			if err := errors.Join(atomicfile.WriteFile(disk, "/data", diskguard.BallastFile, []byte("x")), w.stop("n1")); err != nil {
 				t.Fatal(err)
 			}
 			w.startGauged(free, "n1")

@@ -40,7 +40,7 @@
 //	internal/datadir      the files of the data directory
 //	internal/delivery     outgoing webhooks
 //	internal/diskguard    detection of stalled and full disks
-//	internal/durable      file writes that survive a power failure
+//	internal/atomicfile      file writes that survive a power failure
 //	internal/exit         a node's exit codes
 //	internal/history      30 days of throughput, failures and latency
 //	internal/httpapi      the plain HTTP API under /v1/

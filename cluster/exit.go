@@ -6,8 +6,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/fsm"
@@ -58,7 +58,7 @@ func storeExitCode(err error) int {
 // exitIfCorrupt converts an error that reports corruption on disk to an ExitError, and returns
 // other errors unchanged.
 func (n *Node) exitIfCorrupt(err error) error {
-	if !errors.Is(err, durable.ErrCorrupt) {
+	if !errors.Is(err, atomicfile.ErrCorrupt) {
 		return err
 	}
 	return n.corruptf("%v", err)
@@ -96,7 +96,7 @@ func classifyStateError(err error) error {
 	if errors.As(err, &disk) && disk != syscall.ENOENT {
 		return err
 	}
-	return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
+	return fmt.Errorf("%w: %w", atomicfile.ErrCorrupt, err)
 }
 
 // fail stops the process: it logs the reason and calls Config.Exit, once. No caller returns before

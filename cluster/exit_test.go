@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/wal"
 	"github.com/fanfold/fanfold/fsm"
@@ -139,7 +139,7 @@ func TestFail_ALaterFailureWaitsForTheExit(t *testing.T) {
 func TestStoreErrors_HaveTheirExitCodes(t *testing.T) {
 	for err, want := range map[error]int{
 		errDisk: ExitLogStore, logstore.ErrApplied: ExitInvariant, wal.ErrCorrupt: ExitCorruption,
-		durable.ErrCorrupt: ExitCorruption,
+		atomicfile.ErrCorrupt: ExitCorruption,
 	} {
 		if got := storeExitCode(fmt.Errorf("read: %w", err)); got != want {
 			t.Errorf("%v: code %d, want %d", err, got, want)

@@ -6,9 +6,9 @@ import (
 	"io"
 	"os"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
@@ -35,12 +35,12 @@ func (c *Config) checkForeignFiles() error {
 		return nil // it is new, or datadir.Lock reports the problem
 	}
 	id, _, err := datadir.ReadIdentity(c.FS, c.DataDir)
-	if id.Format > 0 && id.Node != "" || err != nil && !errors.Is(err, durable.ErrCorrupt) {
+	if id.Format > 0 && id.Node != "" || err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
 		return nil // it is a node's, or openIdentity reports the problem
 	}
 	state := datadir.StateDir{FS: c.FS, Path: c.stateDir()}
 	used, stateErr := state.CheckUnclaimed()
-	if _, err := durable.Lstat(c.FS, c.inDataDir(datadir.IdentityFile)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := atomicfile.Lstat(c.FS, c.inDataDir(datadir.IdentityFile)); !errors.Is(err, os.ErrNotExist) {
 		if used {
 			return nil // openIdentity reports the damage
 		}
@@ -79,7 +79,7 @@ func (c *Config) checkForeignSmallFiles(used bool) error {
 	}
 	// A node runs without its history and its ballast if a directory has their name.
 	checkOptional := func(name string, own func(head []byte) bool) error {
-		if info, err := durable.Lstat(c.FS, c.inDataDir(name)); err == nil && info.IsDir() {
+		if info, err := atomicfile.Lstat(c.FS, c.inDataDir(name)); err == nil && info.IsDir() {
 			return nil
 		}
 		return check(name, own)
@@ -91,10 +91,10 @@ func (c *Config) checkForeignSmallFiles(used bool) error {
 	ifUsed := func([]byte) bool { return used } // these have no content to recognize
 	return cmp.Or(
 		err,
-		check(historyFile+durable.TemporarySuffix, ifUsed),
+		check(historyFile+atomicfile.TemporarySuffix, ifUsed),
 		checkOptional(diskguard.BallastFile, ifUsed),
-		check(datadir.IdentityFile+durable.TemporarySuffix, datadir.IsPartOfIdentity),
-		check(datadir.OverridesFile+durable.TemporarySuffix, ifUsed),
+		check(datadir.IdentityFile+atomicfile.TemporarySuffix, datadir.IsPartOfIdentity),
+		check(datadir.OverridesFile+atomicfile.TemporarySuffix, ifUsed),
 		check(datadir.OverridesFile, func([]byte) bool {
 			_, err := datadir.ReadOverrides(c.FS, c.DataDir)
 			return err == nil

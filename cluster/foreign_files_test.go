@@ -18,9 +18,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
@@ -56,7 +56,7 @@ func (files userFiles) plant(t *testing.T, disk vfs.FS, dir string) {
 func (files userFiles) check(t *testing.T, disk vfs.FS, dir string) {
 	t.Helper()
 	for name, want := range files {
-		if got, err := durable.ReadFile(disk, filepath.Join(dir, name)); err != nil || string(got) != want {
+		if got, err := atomicfile.ReadFile(disk, filepath.Join(dir, name)); err != nil || string(got) != want {
 			t.Errorf("%s has %q (%v), want %q", name, got, err, want)
 		}
 	}

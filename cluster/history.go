@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 )
 
@@ -64,7 +64,7 @@ func (n *Node) recordHistory(ctx context.Context) error {
 		}
 		content, err := n.history.Store.Encode()
 		if err == nil {
-			err = durable.WriteFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
+			err = atomicfile.WriteFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
 		}
 		saved, unsaved = time.Now(), err != nil
 		if unsaved {

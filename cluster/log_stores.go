@@ -6,14 +6,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/wal"
 )
 
 // ErrInUse is returned for a data directory that another process has open.
-var ErrInUse = durable.ErrInUse
+var ErrInUse = atomicfile.ErrInUse
 
 // LogStores are a node's log store and stable store. They are separate so that a vote never waits
 // for a truncation of the log.

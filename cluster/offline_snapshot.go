@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -77,13 +77,13 @@ type stoppedNode struct {
 // with number 0, which is enough for a log that was never compacted.
 func (s *stoppedNode) inspect() ([]datadir.Current, error) {
 	who, known, err := datadir.ReadIdentity(vfs.Default, s.cfg.DataDir)
-	if err != nil && !errors.Is(err, durable.ErrCorrupt) {
+	if err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
 		return nil, err
 	}
 	s.cluster = who.Cluster
 	s.states = datadir.StateDir{FS: vfs.Default, Path: s.cfg.stateDir()}
 	current, err := s.states.Current()
-	if err != nil && !errors.Is(err, durable.ErrCorrupt) {
+	if err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
 		return nil, err
 	}
 	s.installed = current.Installed
@@ -115,7 +115,7 @@ func (s *stoppedNode) snapshot(ctx context.Context, state datadir.Current, to io
 	defer fail(nil)
 	machine, err := s.openCopy(state, copied, func(_ int, reason string) { fail(errors.New(reason)) })
 	if err != nil {
-		if err = classifyStateError(err); errors.Is(err, durable.ErrCorrupt) {
+		if err = classifyStateError(err); errors.Is(err, atomicfile.ErrCorrupt) {
 			return w, markedError{err, errUnusableState}
 		}
 		return w, err

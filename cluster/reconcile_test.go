@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
@@ -54,10 +54,10 @@ func TestOpen_RejectsAMismatchedDataDirectory(t *testing.T) {
 		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not "n2"`},
 		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is missing"},
 		{"damaged identity", func(w *world, n *testNode, c *Config) {
-			durable.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte("{"))
+			atomicfile.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte("{"))
 		}, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
-			durable.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte(`{"format":2,"node":"n1"}`))
+			atomicfile.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte(`{"format":2,"node":"n1"}`))
 		}, "newer version"},
 		{"another cluster's state", func(w *world, n *testNode, c *Config) {
 			datadir.WriteIdentity(n.disk, "/data", datadir.Identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})

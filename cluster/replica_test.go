@@ -23,9 +23,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -258,7 +258,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 	if _, err := datadir.OpenStateDir(disk, "state"); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), durable.SyncDir(disk, "state")); err != nil {
+	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), atomicfile.SyncDir(disk, "state")); err != nil {
 		t.Fatal(err)
 	}
 	recording := &crashingFS{FS: disk, disk: disk}

@@ -19,8 +19,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
@@ -144,7 +144,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 // files may have been put there meanwhile.
 func removeMember(dir string) (err error) {
 	identity := datadir.IdentityFile
-	for _, name := range []string{identity, identity + durable.TemporarySuffix, "raft", "state", datadir.LockFile} {
+	for _, name := range []string{identity, identity + atomicfile.TemporarySuffix, "raft", "state", datadir.LockFile} {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 	}
 	return err
@@ -205,7 +205,7 @@ func cloneState(from, to string) error {
 			return err
 		}
 	}
-	return durable.SyncDir(vfs.Default, to)
+	return atomicfile.SyncDir(vfs.Default, to)
 }
 
 // writeMember writes a member's term and identity.

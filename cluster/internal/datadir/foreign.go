@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // ForeignError reports somebody else's file under a name that a node needs.
@@ -27,7 +27,7 @@ const headBytes = 64
 // CheckFile returns a *ForeignError unless path is missing, or is a regular file whose first bytes
 // own accepts.
 func CheckFile(fs vfs.FS, path string, own func(head []byte) bool) error {
-	info, err := durable.Lstat(fs, path)
+	info, err := atomicfile.Lstat(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (d *StateDir) CheckUnclaimed() (used bool, err error) {
 	if used || err != nil {
 		return used, err
 	}
-	err = CheckFile(d.FS, d.Join(CurrentFile+durable.TemporarySuffix), func(head []byte) bool {
+	err = CheckFile(d.FS, d.Join(CurrentFile+atomicfile.TemporarySuffix), func(head []byte) bool {
 		return partOfCurrent.Match(written(head))
 	})
 	if err != nil {

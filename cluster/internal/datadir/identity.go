@@ -2,7 +2,7 @@
 // Identity, the pointer to the current state in the StateDir, and the Overrides of log entries.
 //
 // Each file except the lock has a checksum and is replaced atomically. Reading a corrupt file
-// returns durable.ErrCorrupt, and reading one with a newer format returns an *exit.Error.
+// returns atomicfile.ErrCorrupt, and reading one with a newer format returns an *exit.Error.
 package datadir
 
 import (
@@ -14,7 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 )
 
@@ -64,7 +64,7 @@ const (
 
 // ReadIdentity reads node.json. found is false in a new directory.
 func ReadIdentity(fs vfs.FS, dir string) (id Identity, found bool, err error) {
-	content, err := durable.ReadFile(fs, fs.PathJoin(dir, IdentityFile))
+	content, err := atomicfile.ReadFile(fs, fs.PathJoin(dir, IdentityFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return Identity{}, false, nil
 	}
@@ -72,10 +72,10 @@ func ReadIdentity(fs vfs.FS, dir string) (id Identity, found bool, err error) {
 		return Identity{}, false, err
 	}
 	if err := json.Unmarshal(content, &id); err != nil {
-		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", IdentityFile, dir, durable.ErrCorrupt, err)
+		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", IdentityFile, dir, atomicfile.ErrCorrupt, err)
 	}
 	if id.Sum != 0 && id.Sum != id.Checksum() {
-		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w", IdentityFile, dir, durable.Corruptf("checksum mismatch"))
+		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w", IdentityFile, dir, atomicfile.Corruptf("checksum mismatch"))
 	}
 	if id.Format > IdentityFormat {
 		return Identity{}, false, &exit.Error{Code: exit.Version, Reason: fmt.Sprintf(
@@ -93,5 +93,5 @@ func WriteIdentity(fs vfs.FS, dir string, id Identity) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(fs, dir, IdentityFile, append(content, '\n'))
+	return atomicfile.WriteFile(fs, dir, IdentityFile, append(content, '\n'))
 }

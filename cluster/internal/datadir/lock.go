@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // LockFile is the empty file that a running node keeps locked.
@@ -17,7 +17,7 @@ const LockFile = "LOCK"
 
 // Lock creates the data directory if necessary, and locks it against other processes.
 func Lock(fs vfs.FS, dir string) (io.Closer, error) {
-	if err := durable.MakeDir(fs, dir); err != nil {
+	if err := atomicfile.MakeDir(fs, dir); err != nil {
 		return nil, err
 	}
 	path := fs.PathJoin(dir, LockFile)
@@ -29,7 +29,7 @@ func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	if _, unopened := errors.AsType[*os.PathError](err); unopened {
 		return nil, fmt.Errorf("cluster: lock the data directory: %w", err)
 	} else if err != nil {
-		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory", durable.ErrInUse, dir, err)
+		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory", atomicfile.ErrInUse, dir, err)
 	}
 	return lock, nil
 }

@@ -9,11 +9,11 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // heldElsewhere reports whether an error of Lock means that the lock is held.
-func heldElsewhere(err error) bool { return errors.Is(err, durable.ErrInUse) }
+func heldElsewhere(err error) bool { return errors.Is(err, atomicfile.ErrInUse) }
 
 // lockShared takes a read lock, which needs no write access and conflicts with a node's lock.
 func lockShared(path string) (io.Closer, error) {
@@ -22,7 +22,7 @@ func lockShared(path string) (io.Closer, error) {
 		return nil, err
 	}
 	if err := syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_RDLCK}); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w (%s is locked: %v)", durable.ErrInUse, path, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%w (%s is locked: %v)", atomicfile.ErrInUse, path, err), f.Close())
 	}
 	return f, nil
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 const errSharingViolation = syscall.Errno(32)
@@ -20,7 +20,7 @@ func heldElsewhere(error) bool { return false }
 func lockShared(path string) (io.Closer, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, errSharingViolation) {
-		return nil, fmt.Errorf("%w (%s is locked)", durable.ErrInUse, path)
+		return nil, fmt.Errorf("%w (%s is locked)", atomicfile.ErrInUse, path)
 	} else if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 )
 
@@ -48,13 +48,13 @@ func (a *Overrides) sum() uint32 {
 // ReadOverrides reads the overrides of a data directory. A missing file means none.
 func ReadOverrides(fs vfs.FS, dir string) (*Overrides, error) {
 	a := new(Overrides)
-	content, err := durable.ReadFile(fs, fs.PathJoin(dir, OverridesFile))
+	content, err := atomicfile.ReadFile(fs, fs.PathJoin(dir, OverridesFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return a, nil
 	}
 	if err == nil {
 		if err = json.Unmarshal(content, a); err != nil {
-			err = durable.Corruptf("%v", err)
+			err = atomicfile.Corruptf("%v", err)
 		}
 	}
 	switch {
@@ -64,7 +64,7 @@ func ReadOverrides(fs vfs.FS, dir string) (*Overrides, error) {
 		return nil, &exit.Error{Code: exit.Version, Reason: fmt.Sprintf(
 			"%s in %s has format %d; this binary supports up to %d", OverridesFile, dir, a.Format, overridesFormat)}
 	case a.Sum != a.sum():
-		return nil, fmt.Errorf("cluster: %s in %s: %w", OverridesFile, dir, durable.Corruptf("checksum mismatch"))
+		return nil, fmt.Errorf("cluster: %s in %s: %w", OverridesFile, dir, atomicfile.Corruptf("checksum mismatch"))
 	}
 	return a, nil
 }
@@ -90,7 +90,7 @@ func (a *Overrides) Write(fs vfs.FS, dir string, o Override) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(fs, dir, OverridesFile, content)
+	return atomicfile.WriteFile(fs, dir, OverridesFile, content)
 }
 
 // OverriddenLog is a log store whose reads return overridden entries in place of the stored ones.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // StateDir is the directory of the state machine's data:
@@ -53,7 +53,7 @@ func stateName(number uint64) string { return fmt.Sprintf("%06d", number) }
 // OpenStateDir creates the directory and CURRENT if they are missing. It deletes nothing.
 func OpenStateDir(fs vfs.FS, path string) (*StateDir, error) {
 	d := &StateDir{FS: fs, Path: path}
-	if err := durable.MakeDir(fs, path); err != nil {
+	if err := atomicfile.MakeDir(fs, path); err != nil {
 		return nil, err
 	}
 	current, err := d.Current()
@@ -70,7 +70,7 @@ func OpenStateDir(fs vfs.FS, path string) (*StateDir, error) {
 }
 
 // Locate returns the state that OpenStateDir selects, and changes nothing. If CURRENT was lost,
-// that is the only existing state. With several, it returns durable.ErrCorrupt, because those that
+// that is the only existing state. With several, it returns atomicfile.ErrCorrupt, because those that
 // are not selected would be deleted as leftovers.
 func (d *StateDir) Locate() (Current, error) {
 	current, err := d.Current()
@@ -83,7 +83,7 @@ func (d *StateDir) Locate() (Current, error) {
 		return Current{}, err
 	case len(states) > 1:
 		return Current{}, fmt.Errorf("cluster: %s: %w", d.Path,
-			durable.Corruptf("it has %d states, but %s is missing", len(states), CurrentFile))
+			atomicfile.Corruptf("it has %d states, but %s is missing", len(states), CurrentFile))
 	case len(states) == 1:
 		return Current{Number: states[0]}, nil
 	}
@@ -96,7 +96,7 @@ func (d *StateDir) Join(name string) string { return d.FS.PathJoin(d.Path, name)
 
 // Current reads CURRENT. Number is 0 if the file does not exist yet.
 func (d *StateDir) Current() (c Current, err error) {
-	content, err := durable.ReadFile(d.FS, d.Join(CurrentFile))
+	content, err := atomicfile.ReadFile(d.FS, d.Join(CurrentFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return Current{}, nil
 	}
@@ -110,7 +110,7 @@ func (d *StateDir) Current() (c Current, err error) {
 		sum = c.sum()
 	}
 	if err != nil || c.Number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
-		return Current{}, fmt.Errorf("cluster: %s: %w", d.Join(CurrentFile), durable.Corruptf("unexpected content %q", content))
+		return Current{}, fmt.Errorf("cluster: %s: %w", d.Join(CurrentFile), atomicfile.Corruptf("unexpected content %q", content))
 	}
 	return c, nil
 }
@@ -125,10 +125,10 @@ func (d *StateDir) SetCurrent(to Current) error {
 
 // PrepareCurrent is the first half of SetCurrent. If it fails, nothing has changed.
 func (d *StateDir) PrepareCurrent(to Current) error {
-	return durable.WriteTemporary(d.FS, d.Path, CurrentFile, to.line())
+	return atomicfile.WriteTemporary(d.FS, d.Path, CurrentFile, to.line())
 }
 
 // CommitCurrent is the second half of SetCurrent.
 func (d *StateDir) CommitCurrent() error {
-	return durable.CommitTemporary(d.FS, d.Path, CurrentFile)
+	return atomicfile.CommitTemporary(d.FS, d.Path, CurrentFile)
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // The StateDir may be the user's own directory named "state", or a link to a disk with other
@@ -36,7 +36,7 @@ const (
 
 func (d *StateDir) kindOf(number uint64) (dirKind, error) {
 	path := d.Join(stateName(number))
-	info, err := durable.Lstat(d.FS, path)
+	info, err := atomicfile.Lstat(d.FS, path)
 	if errors.Is(err, os.ErrNotExist) {
 		return holdsNothing, nil
 	}
@@ -68,7 +68,7 @@ func (d *StateDir) listStore(dir string) (own []string, others bool, err error) 
 	slices.Sort(names) // the markers come late, so a state that is half deleted is still recognized
 	for _, name := range names {
 		path := d.FS.PathJoin(dir, name)
-		info, err := durable.Lstat(d.FS, path)
+		info, err := atomicfile.Lstat(d.FS, path)
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 		case err != nil:
@@ -207,8 +207,8 @@ func (d *StateDir) RemoveLeftovers(logger *slog.Logger) error {
 	if _, err := d.Next(current.Number, logger); err != nil {
 		return err
 	}
-	unfinished := d.Join(CurrentFile + durable.TemporarySuffix)
-	if info, err := durable.Lstat(d.FS, unfinished); err != nil || !info.Mode().IsRegular() {
+	unfinished := d.Join(CurrentFile + atomicfile.TemporarySuffix)
+	if info, err := atomicfile.Lstat(d.FS, unfinished); err != nil || !info.Mode().IsRegular() {
 		return nil // if this matters, the next PrepareCurrent reports it
 	}
 	if err := d.FS.Remove(unfinished); err != nil {

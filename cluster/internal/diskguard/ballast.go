@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 const (
@@ -48,7 +48,7 @@ func GrowBallast(dir string, size, room uint64) (err error) {
 // RemoveBallast deletes the ballast in dir, if there is one, and returns its size.
 func RemoveBallast(fs vfs.FS, dir string) (size uint64, err error) {
 	path := fs.PathJoin(dir, BallastFile)
-	info, err := durable.Lstat(fs, path)
+	info, err := atomicfile.Lstat(fs, path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 		return 0, nil
 	} else if err != nil {

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // openBoltLogs opens the log and the stable store as two bolt files.
@@ -48,7 +48,7 @@ const (
 // checkLogKey validates a key of the log file, which is the index of an entry.
 func checkLogKey(bucket string, key []byte) error {
 	if bucket != logBucket || len(key) != 8 {
-		return durable.Corruptf("unexpected key %q in bucket %q of the log", key, bucket)
+		return atomicfile.Corruptf("unexpected key %q in bucket %q of the log", key, bucket)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func checkLogKey(bucket string, key []byte) error {
 // checkStableKey validates a key of the stable store. A corrupt key would look like a missing vote.
 func checkStableKey(bucket string, key []byte) error {
 	if bucket != stableBucket || !stableKeys[strings.TrimPrefix(string(key), checksumPrefix)] {
-		return durable.Corruptf("unexpected key %q in bucket %q of the votes", key, bucket)
+		return atomicfile.Corruptf("unexpected key %q in bucket %q of the votes", key, bucket)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func openBolt(path string, mmapBytes int, readOnly bool) (store *raftboltdb.Bolt
 		return err
 	})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node its own directory", durable.ErrInUse, path)
+		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node its own directory", atomicfile.ErrInUse, path)
 	}
 	if err != nil {
 		return store, fmt.Errorf("cluster: open %s: %w", path, err)
@@ -100,7 +100,7 @@ func createBolt(path string, options bbolt.Options) error {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	unfinished := path + durable.TemporarySuffix
+	unfinished := path + atomicfile.TemporarySuffix
 	if err := os.Remove(unfinished); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -114,5 +114,5 @@ func createBolt(path string, options bbolt.Options) error {
 	if err := os.Rename(unfinished, path); err != nil {
 		return err
 	}
-	return durable.SyncDir(vfs.Default, filepath.Dir(path))
+	return atomicfile.SyncDir(vfs.Default, filepath.Dir(path))
 }

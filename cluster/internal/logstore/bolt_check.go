@@ -8,7 +8,7 @@ import (
 	"hash/fnv"
 	"os"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // boltFile validates a bolt file before bolt opens it.
@@ -41,7 +41,7 @@ const (
 	maxBoltDepth = 64
 )
 
-// checkBolt returns durable.ErrCorrupt if a page is invalid. A missing file is valid.
+// checkBolt returns atomicfile.ErrCorrupt if a page is invalid. A missing file is valid.
 func checkBolt(path string, key func(bucket string, key []byte) error) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -68,17 +68,17 @@ func (b *boltFile) check() error {
 		meta := make([]byte, boltHeader+boltMetaSum+8)
 		at := i * b.pageSize
 		if _, err := b.file.ReadAt(meta, at); err != nil {
-			return durable.Corruptf("truncated before meta page %d", i)
+			return atomicfile.Corruptf("truncated before meta page %d", i)
 		}
 		flags, body := binary.NativeEndian.Uint16(meta[8:]), meta[boltHeader:]
 		sum := fnv.New64a()
 		_, _ = sum.Write(body[:boltMetaSum])
 		if flags&boltMeta == 0 || binary.NativeEndian.Uint32(body) != boltMagic || sum.Sum64() != binary.NativeEndian.Uint64(body[boltMetaSum:]) {
-			return durable.Corruptf("invalid meta page %d", i)
+			return atomicfile.Corruptf("invalid meta page %d", i)
 		}
 		b.pageSize = int64(binary.NativeEndian.Uint32(body[8:]))
 		if b.pageSize < 512 || b.pageSize > 1<<16 {
-			return durable.Corruptf("invalid page size of %d bytes", b.pageSize)
+			return atomicfile.Corruptf("invalid page size of %d bytes", b.pageSize)
 		}
 		if newest == nil || txid(body) > txid(newest) {
 			newest = body
@@ -93,20 +93,20 @@ func txid(meta []byte) uint64 { return binary.NativeEndian.Uint64(meta[48:]) }
 // walk checks the tree below a page, whose keys must be in [least, end). nil means unbounded.
 func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) error {
 	if id < 2 || id >= b.pages || b.seen[id] || depth > maxBoltDepth {
-		return durable.Corruptf("invalid page number %d", id)
+		return atomicfile.Corruptf("invalid page number %d", id)
 	}
 	b.seen[id] = true
 	page := make([]byte, b.pageSize)
 	if _, err := b.file.ReadAt(page, int64(id)*b.pageSize); err != nil {
-		return durable.Corruptf("page %d is missing", id)
+		return atomicfile.Corruptf("page %d is missing", id)
 	}
 	more := uint64(binary.NativeEndian.Uint32(page[12:]))
 	if binary.NativeEndian.Uint64(page) != id || id+more >= b.pages || int64(id+more+1)*b.pageSize > b.size {
-		return durable.Corruptf("invalid header on page %d", id)
+		return atomicfile.Corruptf("invalid header on page %d", id)
 	}
 	for n := range more {
 		if b.seen[id+n+1] {
-			return durable.Corruptf("page %d is in use twice", id+n+1)
+			return atomicfile.Corruptf("page %d is in use twice", id+n+1)
 		}
 		b.seen[id+n+1] = true
 	}
@@ -123,7 +123,7 @@ func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) 
 func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) error {
 	flags, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
 	if flags != boltBranch && flags != boltLeaf || boltHeader+count*boltElement > len(page) || flags == boltBranch && count == 0 {
-		return durable.Corruptf("invalid page type in bucket %q", bucket)
+		return atomicfile.Corruptf("invalid page type in bucket %q", bucket)
 	}
 	keys, at := make([][]byte, count), func(i int) []byte { return page[boltHeader+i*boltElement:] }
 	values := make([][]byte, count)
@@ -137,10 +137,10 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 			pos, ksize, vsize = binary.NativeEndian.Uint32(e[4:]), binary.NativeEndian.Uint32(e[8:]), binary.NativeEndian.Uint32(e[12:])
 		}
 		if uint64(pos)+uint64(ksize)+uint64(vsize) > uint64(len(e)) {
-			return durable.Corruptf("an element of bucket %q lies outside its page", bucket)
+			return atomicfile.Corruptf("an element of bucket %q lies outside its page", bucket)
 		}
 		if boltHeader+i*boltElement+int(pos) != used {
-			return durable.Corruptf("an element of bucket %q does not follow the previous one", bucket)
+			return atomicfile.Corruptf("an element of bucket %q does not follow the previous one", bucket)
 		}
 		used += int(ksize) + int(vsize)
 		keys[i], values[i] = e[pos:pos+ksize], e[pos+ksize:pos+ksize+vsize]
@@ -149,12 +149,12 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 			low = keys[i-1]
 		}
 		if order := bytes.Compare(keys[i], low); low != nil && (order < 0 || order == 0 && i > 0) || end != nil && bytes.Compare(keys[i], end) >= 0 {
-			return durable.Corruptf("the keys of bucket %q are out of order", bucket)
+			return atomicfile.Corruptf("the keys of bucket %q are out of order", bucket)
 		}
 	}
 	small := binary.NativeEndian.Uint64(page) == 0 // an inline bucket has no page number
 	if (small || count == 0) && len(bytes.TrimRight(page, "\x00")) > used {
-		return durable.Corruptf("a page of bucket %q has trailing data", bucket)
+		return atomicfile.Corruptf("a page of bucket %q has trailing data", bucket)
 	}
 	for i := range keys {
 		var err error
@@ -168,13 +168,13 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 		case binary.NativeEndian.Uint32(at(i)) == 0:
 			err = b.key(bucket, keys[i])
 		case binary.NativeEndian.Uint32(at(i)) != 1:
-			err = durable.Corruptf("%q is neither a value nor a bucket", keys[i])
+			err = atomicfile.Corruptf("%q is neither a value nor a bucket", keys[i])
 		case bucket != "" || len(values[i]) < boltHeader:
-			err = durable.Corruptf("unexpected nested bucket in %q", bucket)
+			err = atomicfile.Corruptf("unexpected nested bucket in %q", bucket)
 		case binary.NativeEndian.Uint64(values[i]) != 0:
 			err = b.walk(string(keys[i]), binary.NativeEndian.Uint64(values[i]), nil, nil, depth+1)
 		case len(values[i]) < 2*boltHeader:
-			err = durable.Corruptf("invalid inline bucket %q", keys[i])
+			err = atomicfile.Corruptf("invalid inline bucket %q", keys[i])
 		default:
 			err = b.elements(string(keys[i]), values[i][boltHeader:], nil, nil, depth+1)
 		}

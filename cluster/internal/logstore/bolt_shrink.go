@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/bbolt"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // shrinkBatchBytes limits one transaction of the copy, which bolt keeps in memory.
@@ -22,7 +22,7 @@ func shrinkBolt(path string, maxBytes int64) error {
 	if err != nil || info.Size() <= maxBytes {
 		return nil // openBolt creates the file, or reports the problem
 	}
-	smaller := path + durable.TemporarySuffix
+	smaller := path + atomicfile.TemporarySuffix
 	defer os.Remove(smaller)
 	if copied, err := copyIfSparse(path, smaller, info.Size()); err != nil || !copied {
 		return nil // the disk may have no room for the copy, and the large file still works
@@ -30,7 +30,7 @@ func shrinkBolt(path string, maxBytes int64) error {
 	if err := os.Rename(smaller, path); err != nil {
 		return err
 	}
-	return durable.SyncDir(vfs.Default, filepath.Dir(path))
+	return atomicfile.SyncDir(vfs.Default, filepath.Dir(path))
 }
 
 // copyIfSparse durably copies the content of a bolt file, if less than half of its size is in use.

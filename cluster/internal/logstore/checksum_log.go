@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/wal"
 )
 
@@ -63,7 +63,7 @@ func (c *ChecksumLog) GetLog(index uint64, l *raft.Log) error {
 	case err != nil:
 		return err
 	case len(l.Extensions) == 0 && c.checksummed(index-1) && c.truncationsStarted.Load() == truncations:
-		return durable.Corruptf("log entry %d has no checksum", index)
+		return atomicfile.Corruptf("log entry %d has no checksum", index)
 	}
 	l.Extensions = nil
 	return nil
@@ -81,7 +81,7 @@ func (c *ChecksumLog) missing(index uint64, l *raft.Log) error {
 	err := c.read(index, l)
 	l.Extensions = nil
 	if errors.Is(err, raft.ErrLogNotFound) && c.truncationsStarted.Load() == truncations {
-		return durable.Corruptf("entry %d is missing from the log (entries %d to %d)", index, first, last)
+		return atomicfile.Corruptf("entry %d is missing from the log (entries %d to %d)", index, first, last)
 	}
 	return err
 }
@@ -91,11 +91,11 @@ func (c *ChecksumLog) read(index uint64, l *raft.Log) error {
 	err := catchFaults(func() error { return c.LogStore.GetLog(index, l) })
 	switch {
 	case err != nil && isDecodeError(err):
-		return durable.Corruptf("cannot read log entry %d: %v", index, err)
+		return atomicfile.Corruptf("cannot read log entry %d: %v", index, err)
 	case err != nil:
 		return err
 	case l.Index != index || len(l.Extensions) > 0 && string(l.Extensions) != string(entryChecksum(l)):
-		return durable.Corruptf("checksum mismatch in log entry %d", index)
+		return atomicfile.Corruptf("checksum mismatch in log entry %d", index)
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (c *ChecksumLog) DeleteRange(low, high uint64) error {
 func catchFaults(do func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = durable.Corruptf("%v", v)
+			err = atomicfile.Corruptf("%v", v)
 		}
 	}()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -143,5 +143,5 @@ func catchFaults(do func() error) (err error) {
 
 // IsCorrupt reports whether an error is about a store's content, and not about its disk.
 func IsCorrupt(err error) bool {
-	return errors.Is(err, durable.ErrCorrupt) || errors.Is(err, wal.ErrCorrupt)
+	return errors.Is(err, atomicfile.ErrCorrupt) || errors.Is(err, wal.ErrCorrupt)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // ChecksumStable stores each value with a checksum, under a prefixed key. It reads older values,
@@ -39,7 +39,7 @@ func (c *ChecksumStable) Get(key []byte) (value []byte, err error) {
 	}
 	n := len(value) - checksumSize
 	if n < 0 || string(c.sum(key, value[:n])) != string(value[n:]) {
-		return nil, durable.Corruptf("checksum mismatch in stored value %s", key)
+		return nil, atomicfile.Corruptf("checksum mismatch in stored value %s", key)
 	}
 	return value[:n], nil
 }
@@ -54,7 +54,7 @@ func (c *ChecksumStable) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, durable.Corruptf("stored value %s is not a number", key)
+		return 0, atomicfile.Corruptf("stored value %s is not a number", key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // After any corruption, reading the log must return what was written or report corruption. Bolt
@@ -63,7 +63,7 @@ func TestChecksumLog_ADamagedFileNeverGivesAnotherEntry(t *testing.T) {
 		switch {
 		case err == nil:
 			read++
-		case errors.Is(err, durable.ErrCorrupt):
+		case errors.Is(err, atomicfile.ErrCorrupt):
 			refused++
 		default:
 			t.Errorf("%d bytes at %d: %v", size, at, err)
@@ -189,7 +189,7 @@ func TestChecksumLog_AHoleIsDamage(t *testing.T) {
 		}
 	}
 	holed := &ChecksumLog{LogStore: holed{s}}
-	if err := holed.GetLog(5, &raft.Log{}); !errors.Is(err, durable.ErrCorrupt) {
+	if err := holed.GetLog(5, &raft.Log{}); !errors.Is(err, atomicfile.ErrCorrupt) {
 		t.Errorf("a hole: %v", err)
 	}
 }
@@ -222,7 +222,7 @@ func TestChecksumStable_AVoteThatWasDamagedIsNoVote(t *testing.T) {
 			t.Fatal(err)
 		}
 		kept[1] ^= 1
-		if _, err := stable.Get([]byte(key)); !errors.Is(err, durable.ErrCorrupt) {
+		if _, err := stable.Get([]byte(key)); !errors.Is(err, atomicfile.ErrCorrupt) {
 			t.Errorf("%s, damaged, is read: %v", key, err)
 		}
 	}

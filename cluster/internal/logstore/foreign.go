@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // walFile matches the names that package wal writes.
@@ -37,7 +37,7 @@ func FindForeign(dir string) (string, error) {
 	if ok, err := isBolt(log, rejectKey); !ok {
 		return log, err
 	}
-	for _, unfinished := range []string{stable + durable.TemporarySuffix, log + durable.TemporarySuffix} {
+	for _, unfinished := range []string{stable + atomicfile.TemporarySuffix, log + atomicfile.TemporarySuffix} {
 		if ok, err := isPartOfBolt(unfinished); !ok {
 			return unfinished, err
 		}
@@ -46,12 +46,12 @@ func FindForeign(dir string) (string, error) {
 }
 
 // rejectKey makes isBolt accept only an empty file.
-func rejectKey(string, []byte) error { return durable.ErrCorrupt }
+func rejectKey(string, []byte) error { return atomicfile.ErrCorrupt }
 
 // isBolt reports whether path is missing, or is a valid bolt file whose keys pass a check.
 func isBolt(path string, key func(bucket string, key []byte) error) (bool, error) {
 	err := checkBolt(path, key)
-	if errors.Is(err, durable.ErrCorrupt) {
+	if errors.Is(err, atomicfile.ErrCorrupt) {
 		return false, nil
 	}
 	return err == nil, err

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // HasVotes reports whether the stable store in dir contains a term or a vote. It changes nothing.
@@ -19,7 +19,7 @@ func HasVotes(dir string) (found bool, err error) {
 	return found, err
 }
 
-// checkLogNotLost returns durable.ErrCorrupt if dir has votes but no log. A log's files exist
+// checkLogNotLost returns atomicfile.ErrCorrupt if dir has votes but no log. A log's files exist
 // before the first term is stored. Creating them again would hide the loss, because an empty log is
 // normal after a snapshot, and the node would vote without the entries that it has acknowledged.
 func checkLogNotLost(dir string, kind Kind) error {
@@ -29,7 +29,7 @@ func checkLogNotLost(dir string, kind Kind) error {
 	if voted, err := HasVotes(dir); err != nil || !voted {
 		return err
 	}
-	return fmt.Errorf("cluster: %s: %w", dir, durable.Corruptf("it has the node's votes, but the log is missing"))
+	return fmt.Errorf("cluster: %s: %w", dir, atomicfile.Corruptf("it has the node's votes, but the log is missing"))
 }
 
 // The sync mark of package wal says where the log must end. Its file has this size before the first term is
@@ -39,7 +39,7 @@ const (
 	markBytes = 24
 )
 
-// checkMarkNotLost returns durable.ErrCorrupt if dir has votes and a WAL without its sync mark. Whatever has
+// checkMarkNotLost returns atomicfile.ErrCorrupt if dir has votes and a WAL without its sync mark. Whatever has
 // taken that file, such as an interrupted copy, may have taken the end of the log too.
 func checkMarkNotLost(dir string) error {
 	if isWAL, err := exists(filepath.Join(dir, logDir)); err != nil || !isWAL {
@@ -53,7 +53,7 @@ func checkMarkNotLost(dir string) error {
 	if voted, err := HasVotes(dir); err != nil || !voted {
 		return err
 	}
-	return fmt.Errorf("cluster: %s: %w", path, durable.Corruptf("it is missing or cut short, so the log may be too"))
+	return fmt.Errorf("cluster: %s: %w", path, atomicfile.Corruptf("it is missing or cut short, so the log may be too"))
 }
 
 func hasLogFiles(dir string, kind Kind) (bool, error) {

@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/wal"
 )
 
@@ -55,7 +55,7 @@ func kindIn(dir string, fallback Kind) (Kind, error) {
 	}
 	switch {
 	case files && bolt:
-		return "", fmt.Errorf("cluster: %s: %w", dir, durable.Corruptf(
+		return "", fmt.Errorf("cluster: %s: %w", dir, atomicfile.Corruptf(
 			"it contains two logs, %s and %s, and the node cannot tell which is its own: move away the one that was added", logFile, logDir))
 	case files:
 		return WAL, nil
@@ -78,7 +78,7 @@ func Open(dir string, fallback Kind, fs vfs.FS, o wal.Options) (Stores, error) {
 	if err := checkMarkNotLost(dir); err != nil {
 		return Stores{}, err
 	}
-	if err := durable.MakeDir(vfs.Default, dir); err != nil {
+	if err := atomicfile.MakeDir(vfs.Default, dir); err != nil {
 		return Stores{}, err
 	}
 	if kind == Bolt {
@@ -107,13 +107,13 @@ func openWALLogs(dir string, fs vfs.FS, o wal.Options) (Stores, error) {
 
 func openWAL(fs vfs.FS, path string, options wal.Options) (*wal.Log, error) {
 	if !options.ReadOnly {
-		if err := durable.MakeDir(fs, path); err != nil {
+		if err := atomicfile.MakeDir(fs, path); err != nil {
 			return nil, err
 		}
 	}
 	log, err := wal.Open(fs, path, options)
 	if errors.Is(err, wal.ErrCorrupt) {
-		return nil, fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
+		return nil, fmt.Errorf("%w: %w", atomicfile.ErrCorrupt, err)
 	}
 	return log, err
 }

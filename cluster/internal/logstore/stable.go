@@ -8,7 +8,7 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 )
 
 // Raft's keys in the stable store.
@@ -70,7 +70,7 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, durable.Corruptf("stored value %s is not a number", key)
+		return 0, atomicfile.Corruptf("stored value %s is not a number", key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

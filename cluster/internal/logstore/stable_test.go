@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
@@ -198,7 +198,7 @@ func FuzzVotes(f *testing.F) {
 	}
 	fuzz.Batch{Seeds: seeds, Mutations: 1000}.Fuzz(f, func(t *testing.T, content []byte) {
 		fuzz.WriteFile(t, path, content)
-		if got, err := read(); !errors.Is(err, durable.ErrCorrupt) && (err != nil || got != "7 7 n2") {
+		if got, err := read(); !errors.Is(err, atomicfile.ErrCorrupt) && (err != nil || got != "7 7 n2") {
 			t.Fatalf("%q, %v", got, err)
 		}
 	})

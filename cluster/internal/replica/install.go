@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -87,7 +87,7 @@ func (r *Replica) verify(next *fsm.Machine, w fsm.Witness, index, term uint64) e
 	if ours, theirs := r.Machine().ClusterID(), next.ClusterID(); ours != "" && ours != theirs {
 		return fmt.Errorf("it is from cluster %q, but this node belongs to %q", theirs, ours)
 	}
-	return durable.SyncDir(r.dir.FS, r.dir.Path)
+	return atomicfile.SyncDir(r.dir.FS, r.dir.Path)
 }
 
 // retire closes and removes a replaced machine after RetireAfter, or sooner if the next one is

@@ -24,9 +24,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -73,7 +73,7 @@ func Open(dir *datadir.StateDir, options fsm.Options, logger *slog.Logger, watch
 	if err != nil {
 		return nil, err
 	}
-	if err := durable.SyncDir(dir.FS, dir.Path); err != nil {
+	if err := atomicfile.SyncDir(dir.FS, dir.Path); err != nil {
 		return nil, errors.Join(err, machine.Close())
 	}
 	return &Replica{

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/wal"
 )
 
@@ -46,7 +46,7 @@ func (d disk) openLogs(string) (cluster.LogStores, error) {
 		return cluster.LogStores{}, err
 	}
 	for _, dir := range []string{raftDir, dataDir, "/"} {
-		if err := durable.SyncDir(d.files, dir); err != nil {
+		if err := atomicfile.SyncDir(d.files, dir); err != nil {
 			return cluster.LogStores{}, err
 		}
 	}

@@ -1,6 +1,6 @@
-// Package durable writes the small files and directories of a node so that they survive a power
+// Package atomicfile writes the small files and directories of a node so that they survive a power
 // failure.
-package durable
+package atomicfile
 
 import (
 	"errors"
