@@ -48,7 +48,7 @@
 //	internal/jobindex     in-memory indexes for listing, counting and searching jobs
 //	internal/jobtrace     the additional reads of the dashboard's job page
 //	internal/logstore     Raft's log and stable stores, with checksums
-//	internal/operator     a test workload that acts as a cluster's operator
+//	internal/operatortest     a test workload that acts as a cluster's operator
 //	internal/problems     what needs attention in a namespace
 //	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
 //	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot

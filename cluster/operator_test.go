@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/internal/operator"
-	"github.com/fanfold/fanfold/cluster/internal/operator/virtual"
+	"github.com/fanfold/fanfold/cluster/internal/operatortest"
+	"github.com/fanfold/fanfold/cluster/internal/operatortest/virtual"
 )
 
 var (
@@ -27,11 +27,11 @@ var (
 func TestOperator(t *testing.T) {
 	for i := range *seedCount {
 		seed := *firstSeed + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runPlan(t, operator.NewPlan(seed)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runPlan(t, operatortest.NewPlan(seed)) })
 	}
 }
 
-func runPlan(t *testing.T, plan operator.Plan) {
+func runPlan(t *testing.T, plan operatortest.Plan) {
 	if testing.Short() {
 		t.Skip("a plan takes seconds")
 	}
@@ -59,7 +59,7 @@ func runPlan(t *testing.T, plan operator.Plan) {
 		}
 		site := virtual.New(config)
 		defer site.Close()
-		if err := operator.Run(t.Context(), plan, site, config.Dir, t.Logf); err != nil {
+		if err := operatortest.Run(t.Context(), plan, site, config.Dir, t.Logf); err != nil {
 			t.Error(err)
 		}
 	})

@@ -1,6 +1,6 @@
 //go:build full && linux
 
-package operator
+package operatortest
 
 import (
 	"context"

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/internal/operator"
+	"github.com/fanfold/fanfold/cluster/internal/operatortest"
 )
 
 // hostState is what a host does with packets.
@@ -108,8 +108,8 @@ func (e *endpoint) connect(address string) (*conn, error) {
 	case l == nil:
 		return nil, syscall.ECONNREFUSED
 	}
-	near := newConn(e, e.host+":49152", port == operator.RaftPort)
-	far := newConn(l.owner, address, port == operator.RaftPort)
+	near := newConn(e, e.host+":49152", port == operatortest.RaftPort)
+	far := newConn(l.owner, address, port == operatortest.RaftPort)
 	near.peer = far
 	far.peer = near
 	l.backlog = append(l.backlog, far)

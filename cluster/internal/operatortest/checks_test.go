@@ -1,6 +1,6 @@
 //go:build full
 
-package operator
+package operatortest
 
 import (
 	"slices"

@@ -19,7 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/internal/operator"
+	"github.com/fanfold/fanfold/cluster/internal/operatortest"
 )
 
 // dialTimeout is that of a node's default dialer for the API.
@@ -34,7 +34,7 @@ type Config struct {
 	SetRaftListener func(c *cluster.Config, listen func(network, address string) (net.Listener, error))
 }
 
-// Site implements operator.Site.
+// Site implements operatortest.Site.
 type Site struct {
 	config    Config
 	network   *network
@@ -53,7 +53,7 @@ func New(config Config) *Site {
 		random:   rand.New(rand.NewPCG(config.Seed, 2)),
 		machines: map[string]*machine{},
 	}
-	s.clients = &endpoint{network: s.network, host: operator.Subnet + "254"}
+	s.clients = &endpoint{network: s.network, host: operatortest.Subnet + "254"}
 	s.network.setState(s.clients.host, reachable)
 	return s
 }
@@ -68,23 +68,23 @@ func (s *Site) Close() {
 	time.Sleep(time.Minute) // a bubble must not end before its last goroutine has timed out
 }
 
-// NewMachine implements operator.Site.
-func (s *Site) NewMachine(id string) (operator.Machine, error) {
+// NewMachine implements operatortest.Site.
+func (s *Site) NewMachine(id string) (operatortest.Machine, error) {
 	s.machines[id] = &machine{site: s, disk: newDisk()}
 	return s.machines[id], nil
 }
 
-// Dial implements operator.Site.
+// Dial implements operatortest.Site.
 func (s *Site) Dial(ctx context.Context, _, address string) (net.Conn, error) {
 	return s.clients.dial(ctx, address, dialTimeout)
 }
 
-// Bandwidth implements operator.Site.
+// Bandwidth implements operatortest.Site.
 func (s *Site) Bandwidth() int { return bandwidth }
 
-// Backup implements operator.Site.
+// Backup implements operatortest.Site.
 func (s *Site) Backup(ctx context.Context, address, certificates, token string) error {
-	client, err := operator.NewHTTPClient(s, certificates)
+	client, err := operatortest.NewHTTPClient(s, certificates)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (s *Site) Backup(ctx context.Context, address, certificates, token string) 
 	return err
 }
 
-// Restore implements operator.Site.
+// Restore implements operatortest.Site.
 func (s *Site) Restore(peers []cluster.Peer) error {
 	dir, err := os.MkdirTemp(s.config.Dir, "restored")
 	if err != nil {

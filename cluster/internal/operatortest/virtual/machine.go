@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/internal/operator"
+	"github.com/fanfold/fanfold/cluster/internal/operatortest"
 )
 
-// machine implements operator.Machine.
+// machine implements operatortest.Machine.
 type machine struct {
 	site    *Site
 	host    string
@@ -27,7 +27,7 @@ type process struct {
 	sockets *endpoint
 	stop    context.CancelFunc
 	level   slog.LevelVar
-	exit    atomic.Pointer[operator.Exit]
+	exit    atomic.Pointer[operatortest.Exit]
 }
 
 func (m *machine) SetHost(host string) error {
@@ -36,7 +36,7 @@ func (m *machine) SetHost(host string) error {
 	return m.Repair()
 }
 
-func (m *machine) Start(c operator.Command) error {
+func (m *machine) Start(c operatortest.Command) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{sockets: &endpoint{network: m.site.network, host: m.host}, stop: cancel}
 	m.process = p
@@ -55,7 +55,7 @@ func (m *machine) Start(c operator.Command) error {
 	return nil
 }
 
-func (m *machine) config(p *process, c operator.Command) (cluster.Config, error) {
+func (m *machine) config(p *process, c operatortest.Command) (cluster.Config, error) {
 	api, err := p.sockets.listen("tcp", c.Self.APIAddress)
 	config := cluster.Config{
 		NodeID:            c.Self.ID,
@@ -86,29 +86,29 @@ func (m *machine) config(p *process, c operator.Command) (cluster.Config, error)
 	return config, err
 }
 
-func exitOf(err error) *operator.Exit {
+func exitOf(err error) *operatortest.Exit {
 	if err == nil {
-		return &operator.Exit{}
+		return &operatortest.Exit{}
 	}
 	if exit, ok := errors.AsType[*cluster.ExitError](err); ok {
-		return &operator.Exit{Code: exit.Code, Reason: exit.Reason}
+		return &operatortest.Exit{Code: exit.Code, Reason: exit.Reason}
 	}
-	return &operator.Exit{Code: 1, Reason: err.Error()}
+	return &operatortest.Exit{Code: 1, Reason: err.Error()}
 }
 
-func (m *machine) Stop()                  { m.process.stop() }
-func (m *machine) Exited() *operator.Exit { return m.process.exit.Load() }
+func (m *machine) Stop()                      { m.process.stop() }
+func (m *machine) Exited() *operatortest.Exit { return m.process.exit.Load() }
 
 // Fail freezes a node only as the others see it: its own timers keep running.
-func (m *machine) Fail(kind operator.FaultKind) error {
+func (m *machine) Fail(kind operatortest.FaultKind) error {
 	switch kind {
-	case operator.Kill:
+	case operatortest.Kill:
 		m.kill(100)
-	case operator.Freeze:
+	case operatortest.Freeze:
 		m.site.network.setState(m.host, frozen)
-	case operator.Cut:
+	case operatortest.Cut:
 		m.site.network.setState(m.host, unreachable)
-	case operator.PowerLoss:
+	case operatortest.PowerLoss:
 		m.site.network.setState(m.host, unreachable)
 		m.kill(50 * m.site.random.IntN(2))
 	}

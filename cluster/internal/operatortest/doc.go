@@ -1,4 +1,4 @@
-// Package operator is a test workload that plays a cluster's operator. It follows the manual's
+// Package operatortest is a test workload that plays a cluster's operator. It follows the manual's
 // procedures on a cluster with TLS and tokens, under load, while a machine fails in the middle of
 // each. [NewPlan] draws the procedures and faults from a seed, and [Run] checks that:
 //
@@ -9,4 +9,4 @@
 //
 // The operator knows only what it has done and what the API tells it, so the same plans run on any
 // [Site]: in virtual time (package virtual), and on real processes (this package's tests).
-package operator
+package operatortest
