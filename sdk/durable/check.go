@@ -11,10 +11,10 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
-	"github.com/fanfold/fanfold/sdk/internal/snapshot"
 )
 
 // Report is the result of [Check].
@@ -97,10 +97,10 @@ func SaveJournal(ctx context.Context, client *sdk.Client, job string) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	var all []*snapshot.Journal
+	var all []*journalcopy.Journal
 	for i, step := range status.Steps {
 		if hasJournal(step) {
-			j, err := snapshot.Read(ctx, client, status, i)
+			j, err := journalcopy.Read(ctx, client, status, i)
 			if err != nil {
 				return nil, fmt.Errorf("durable: %w", err)
 			}
@@ -110,7 +110,7 @@ func SaveJournal(ctx context.Context, client *sdk.Client, job string) ([]byte, e
 	if len(all) == 0 {
 		return nil, fmt.Errorf("durable: %w: job %s has started no function", sdk.ErrNotFound, job)
 	}
-	return snapshot.Encode(ctx, all)
+	return journalcopy.Encode(ctx, all)
 }
 
 // CheckJournal is [Check] for a file from [SaveJournal], and needs no cluster.
@@ -119,7 +119,7 @@ func CheckJournal(ctx context.Context, file []byte, units ...sdk.Registrable) (R
 	if err != nil {
 		return Report{}, err
 	}
-	all, err := snapshot.Decode(file)
+	all, err := journalcopy.Decode(file)
 	if err != nil {
 		return c.finish(fmt.Errorf("%w: the file is not from SaveJournal: %w", sdk.ErrInvalid, err))
 	}
@@ -165,7 +165,7 @@ func (c *checker) checkJob(ctx context.Context, client *sdk.Client, id, function
 		if step.Task != function || !hasJournal(step) || slices.Contains([]string{"SUCCESS", "DEAD", "CANCELED", "UNDONE"}, step.State) {
 			continue
 		}
-		j, err := snapshot.Read(ctx, client, job, i)
+		j, err := journalcopy.Read(ctx, client, job, i)
 		if err == nil {
 			err = c.check(ctx, j, job.Version)
 		}
@@ -176,7 +176,7 @@ func (c *checker) checkJob(ctx context.Context, client *sdk.Client, id, function
 	return nil
 }
 
-func (c *checker) check(ctx context.Context, j *snapshot.Journal, version string) error {
+func (c *checker) check(ctx context.Context, j *journalcopy.Journal, version string) error {
 	r, err := j.Replay(ctx, c.functions[j.Task.Kind])
 	if err != nil {
 		return fmt.Errorf("replay job %s: %w", j.Task.Job, err)

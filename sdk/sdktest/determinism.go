@@ -10,10 +10,10 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/journalcopy"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
-	"github.com/fanfold/fanfold/sdk/internal/snapshot"
 )
 
 // A function that stays in memory is never replayed, so a plain test would pass code that is not
@@ -32,7 +32,7 @@ const (
 
 // finishedRun is a run of a strict function that has returned.
 type finishedRun struct {
-	journal *snapshot.Journal
+	journal *journalcopy.Journal
 	outcome replay.Outcome
 }
 
@@ -67,7 +67,7 @@ func (h *harness) keepRun(ctx context.Context, o replay.Outcome) {
 	if err != nil || i < 0 { // the attempt was canceled, or has recorded nothing
 		return
 	}
-	journal, err := snapshot.Read(ctx, h.client, job, i)
+	journal, err := journalcopy.Read(ctx, h.client, job, i)
 	if err != nil {
 		return
 	}

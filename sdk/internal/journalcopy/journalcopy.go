@@ -1,6 +1,6 @@
-// Package snapshot copies the journals of durable functions out of a cluster, and replays the copies
+// Package journalcopy copies the journals of durable functions out of a cluster, and replays the copies
 // without effects.
-package snapshot
+package journalcopy
 
 import (
 	"context"
