@@ -12,7 +12,7 @@
 //	window      the first keys of a stored range, cached in memory
 //	meter       statistics that are not replicated
 //	pool        the workers of a queue, ordered by their free slots
-//	trial       the isolation of tasks that may have crashed workers
+//	isolation   the isolation of tasks that may have crashed workers
 //	dispatch    queues, lanes, sessions and limits; matches runnable tasks with free slots
 //	job         the records of jobs, steps and tasks, and their encodings
 //	txn         the transaction: write buffer, caches, timers, work budget and hooks

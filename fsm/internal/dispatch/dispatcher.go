@@ -3,11 +3,11 @@ package dispatch
 import (
 	"iter"
 
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -66,7 +66,7 @@ type Granter interface {
 	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
 	// SuspectAt returns the trial that the suspect at the head of a lane waits for.
-	SuspectAt(from *Lane, head window.Item) trial.Suspect
+	SuspectAt(from *Lane, head window.Item) isolation.Suspect
 	// BeginChoice and EndChoice enclose the choice of a task, so that a panic in it is attributed
 	// to the queue.
 	BeginChoice(q *Queue)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -26,7 +26,7 @@ func (s *Session) Hosting() bool { return s.host.Closed() }
 func (s *Session) OnTrial(f record.Fence) bool { return s.host.OnTrial(f) }
 
 // Host returns the state of the session's trials.
-func (s *Session) Host() trial.Host { return s.host }
+func (s *Session) Host() isolation.Host { return s.host }
 
 // SuspectCount returns the number of tasks that wait for a trial.
 func (q *Queue) SuspectCount() (n uint64) {
@@ -188,7 +188,7 @@ func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
 
 // nextTrial is the first suspect of a class.
 type nextTrial struct {
-	trial.Suspect
+	isolation.Suspect
 	lane     *Lane
 	head     window.Item
 	blocked  bool  // a limit holds it back

@@ -1,6 +1,6 @@
 package dispatch
 
-import "github.com/fanfold/fanfold/fsm/internal/trial"
+import "github.com/fanfold/fanfold/fsm/internal/isolation"
 
 // Before meta.VersionGroupTrials, every trial has one suspect, and hosts never open.
 
@@ -27,7 +27,7 @@ func (d *Dispatcher) startSingleTrials(q *Queue, c *class) {
 		}
 		s := g.Session
 		if !s.host.Reserved {
-			s.host = trial.Host{Reserved: true, SinceMS: now}
+			s.host = isolation.Host{Reserved: true, SinceMS: now}
 			d.addHost(s)
 			d.touchSession(s)
 		}
@@ -40,7 +40,7 @@ func (d *Dispatcher) startSingleTrials(q *Queue, c *class) {
 			s.claimed = 1
 			return
 		}
-		s.host = trial.Host{Reserved: true, SinceMS: now, First: d.granter.UpcomingFence(), UntilMS: now + next.LengthMS}
+		s.host = isolation.Host{Reserved: true, SinceMS: now, First: d.granter.UpcomingFence(), UntilMS: now + next.LengthMS}
 		d.touchSession(s)
 		d.granter.Grant(next.lane, next.head, g)
 	}

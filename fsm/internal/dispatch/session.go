@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/pool"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -46,7 +46,7 @@ type Session struct {
 	Announced      bool  // the worker has sent an Announce command
 	isolate        bool  // if it is lost, its tasks become suspects
 	disconnectedMS int64 // when it disconnected; set only with isolate
-	host           trial.Host
+	host           isolation.Host
 	claimed        uint64 // during matchTrials: its slots that waiting suspects need
 
 	Shared uint32 // slots that all its queues share; 0 = each queue has its own

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -116,7 +116,7 @@ func DecodeSession(id uint64, b []byte) *Session {
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
-		s.host = trial.Host{Reserved: d.Bool(), SinceMS: d.Int(), First: d.Fence(), UntilMS: d.Int()}
+		s.host = isolation.Host{Reserved: d.Bool(), SinceMS: d.Int(), First: d.Fence(), UntilMS: d.Int()}
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.Key = d.Uint()

@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -179,7 +179,7 @@ func joinGroup(t *txn.Tx, j *job.Job, tk *job.Task, s *dispatch.Session, f recor
 		tk.Seq = 0
 	}
 	n = min(max(n, 1), cmp.Or(s.Shared, s.Group(l.Queue).Slots)) // the others were only prefetched
-	tk.Suspicion, tk.Trial = job.RequiresTrial.WithTrial(v.trialMS(l)), job.TrialGroup(trial.GroupSize(n, v.trialMS(l)))
+	tk.Suspicion, tk.Trial = job.RequiresTrial.WithTrial(v.trialMS(l)), job.TrialGroup(isolation.GroupSize(n, v.trialMS(l)))
 	if v.isolated && s.OnTrial(f) {
 		tk.Trial = job.TrialRepeat
 	}

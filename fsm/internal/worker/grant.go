@@ -3,11 +3,11 @@ package worker
 import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/isolation"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
-	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
@@ -47,10 +47,10 @@ func (t Granter) UpcomingFence() record.Fence {
 	return record.Fence{Index: t.Index, Pos: t.NextFencePos}
 }
 
-func (t Granter) SuspectAt(from *dispatch.Lane, head window.Item) trial.Suspect {
+func (t Granter) SuspectAt(from *dispatch.Lane, head window.Item) isolation.Suspect {
 	tk := t.Task(t.EnterGrant(from, head), head.Ref)
 	t.Op.Site = txn.Site{}
-	return trial.Suspect{LengthMS: tk.Suspicion.TrialMS(), Size: tk.Trial.Size(), Repeat: tk.Trial == job.TrialRepeat}
+	return isolation.Suspect{LengthMS: tk.Suspicion.TrialMS(), Size: tk.Trial.Size(), Repeat: tk.Trial == job.TrialRepeat}
 }
 
 func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {

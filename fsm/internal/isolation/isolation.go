@@ -1,4 +1,4 @@
-// Package trial holds the state and the rules of a worker that isolates suspects: tasks that may
+// Package isolation holds the state and the rules of a worker that isolates suspects: tasks that may
 // have crashed workers. docs/internals/scheduling.md describes the whole mechanism.
 //
 // A trial runs a group of suspects on a worker, its host, that starts nothing else meanwhile. If
@@ -13,7 +13,7 @@
 // A round can take hours, and after an eviction every worker is a host. So a host admits ordinary
 // tasks after a few seconds, while its trials continue. A crash there still divides the group, but
 // convicts nobody: the last suspect repeats its trial on a host that stays closed.
-package trial
+package isolation
 
 import "github.com/fanfold/fanfold/fsm/record"
 
