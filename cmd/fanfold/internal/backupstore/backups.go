@@ -30,13 +30,13 @@ const maxNameAttempts = 3
 // Take writes a full backup of the cluster, named as by WriteBackup, and copies its jobs' files.
 // Files are copied both before and after the backup, because a job may finish in the meantime and
 // delete files that the backup refers to.
-func (v *Vault) Take(ctx context.Context, from Source, name string) (written Backup, err error) {
-	if err := v.CopyFiles(ctx); err != nil {
+func (repo *Repository) Take(ctx context.Context, from Source, name string) (written Backup, err error) {
+	if err := repo.CopyFiles(ctx); err != nil {
 		return Backup{}, err
 	}
 	for range maxNameAttempts {
 		err = from.State(ctx, func(h backup.Header, state io.Reader) (err error) {
-			written, err = v.WriteBackup(ctx, name, h, func(w io.Writer) error {
+			written, err = repo.WriteBackup(ctx, name, h, func(w io.Writer) error {
 				_, err := io.Copy(w, state)
 				return err
 			})
@@ -49,7 +49,7 @@ func (v *Vault) Take(ctx context.Context, from Source, name string) (written Bac
 	if err != nil {
 		return Backup{}, err
 	}
-	return written, v.CopyFiles(ctx)
+	return written, repo.CopyFiles(ctx)
 }
 
 // maxNameProbes limits the search for an unused name.
@@ -58,20 +58,20 @@ const maxNameProbes = 100
 // WriteBackup writes a full backup with the state that fill writes. A given name replaces any file.
 // An empty name selects a dated one and replaces nothing: cron starts the backups of two clusters
 // in the same millisecond sooner or later.
-func (v *Vault) WriteBackup(
+func (repo *Repository) WriteBackup(
 	ctx context.Context, name string, h backup.Header, fill func(io.Writer) error,
 ) (written Backup, err error) {
 	commit := replace
 	if name == "" {
 		at := time.Now()
-		for i := 0; i < maxNameProbes && exists(ctx, v.store, datedName(at)); i++ {
+		for i := 0; i < maxNameProbes && exists(ctx, repo.store, datedName(at)); i++ {
 			at = at.Add(time.Millisecond)
 		}
 		name = datedName(at)
-		commit = func(f data.Writer) error { return v.commitNew(ctx, f, name) }
+		commit = func(f data.Writer) error { return repo.commitNew(ctx, f, name) }
 	}
 	written = Backup{Name: name, Header: h}
-	written.Bytes, err = v.writeWith(ctx, name, backup.State, h, fill, commit)
+	written.Bytes, err = repo.writeWith(ctx, name, backup.State, h, fill, commit)
 	return written, err
 }
 
@@ -80,11 +80,11 @@ var errNameTaken = errors.New("another process has just used the same name: try 
 
 // commitNew publishes f unless its name exists. In a directory that is atomic. A data.Store has no
 // conditional write, so in a bucket two commits that overlap can still collide.
-func (v *Vault) commitNew(ctx context.Context, f data.Writer, name string) error {
+func (repo *Repository) commitNew(ctx context.Context, f data.Writer, name string) error {
 	if local, ok := f.(*privateFile); ok {
 		return local.commitNew()
 	}
-	if exists(ctx, v.store, name) {
+	if exists(ctx, repo.store, name) {
 		return errNameTaken
 	}
 	return f.Commit(true)
@@ -101,8 +101,8 @@ func exists(ctx context.Context, store data.Store, name string) bool {
 }
 
 // IsOtherFile reports whether name exists, has content, and is known not to be a backup.
-func (v *Vault) IsOtherFile(ctx context.Context, name string) bool {
-	err := v.read(ctx, name, func(f io.Reader) error {
+func (repo *Repository) IsOtherFile(ctx context.Context, name string) bool {
+	err := repo.read(ctx, name, func(f io.Reader) error {
 		start := make([]byte, len(backup.State))
 		if n, _ := io.ReadFull(f, start); n > 0 && backup.Kind(start) != backup.State {
 			return backup.ErrDamaged

@@ -1,5 +1,5 @@
 // Package backupstore manages a backup repository, which is a local directory or a prefix in a
-// bucket. A [Vault] reads, writes and prunes the repository, a [Source] supplies the cluster's
+// bucket. A [Repository] reads, writes and prunes it, a [Source] supplies the cluster's
 // data, and a [Follower] backs up a cluster continuously. The layout is:
 //
 //	fanfold-TIME.backup          a full backup of the state (backups.go, catalog.go)
@@ -29,8 +29,8 @@ import (
 	_ "github.com/fanfold/fanfold/sdk/data/s3" // for s3://
 )
 
-// Vault is a backup repository. Its methods are safe for concurrent use once its fields are set.
-type Vault struct {
+// Repository is a backup repository. Its methods are safe for concurrent use once its fields are set.
+type Repository struct {
 	Key   *backup.Key // nil disables encryption
 	Files data.Store  // the data store that holds the jobs' files; nil skips them
 	Note  func(format string, args ...any)
@@ -49,45 +49,45 @@ type Vault struct {
 
 // Open opens the repository at address, which names a directory or a file in one. It returns the
 // file's name, or "" for a directory. A local path that ends in a slash is created as a directory.
-func Open(address string) (v *Vault, name string, err error) {
-	v = &Vault{Note: func(string, ...any) {}}
+func Open(address string) (repo *Repository, name string, err error) {
+	repo = &Repository{Note: func(string, ...any) {}}
 	if scheme, rest, remote := strings.Cut(address, "://"); remote {
 		if !strings.Contains(rest, "/") {
 			rest += "/"
 		}
 		cut := strings.LastIndex(rest, "/") + 1
-		v.bucket = scheme + "://" + rest[:cut]
-		v.store, err = data.Open(v.bucket)
-		return v, rest[cut:], exit.With(exit.Usage, "", err)
+		repo.bucket = scheme + "://" + rest[:cut]
+		repo.store, err = data.Open(repo.bucket)
+		return repo, rest[cut:], exit.With(exit.Usage, "", err)
 	}
 	if strings.HasSuffix(address, "/") {
 		if err := os.MkdirAll(address, 0o700); err != nil {
 			return nil, "", err
 		}
 	}
-	v.Dir, name = filepath.Dir(address), filepath.Base(address)
+	repo.Dir, name = filepath.Dir(address), filepath.Base(address)
 	if info, err := os.Stat(address); err == nil && info.IsDir() {
-		v.Dir, name = filepath.Clean(address), ""
+		repo.Dir, name = filepath.Clean(address), ""
 	}
-	store, err := data.Open(v.Dir)
-	v.store = privateDir{store, v.Dir}
-	return v, name, err
+	store, err := data.Open(repo.Dir)
+	repo.store = privateDir{store, repo.Dir}
+	return repo, name, err
 }
 
 // Path returns the full path or URL of a file in the repository, for messages.
-func (v *Vault) Path(name string) string {
-	if v.Dir == "" {
-		return v.bucket + name
+func (repo *Repository) Path(name string) string {
+	if repo.Dir == "" {
+		return repo.bucket + name
 	}
-	return filepath.Join(v.Dir, name)
+	return filepath.Join(repo.Dir, name)
 }
 
 // isLink reports whether a file is a symbolic link. Fanfold creates none, so it deletes none.
-func (v *Vault) isLink(name string) bool {
-	if v.Dir == "" {
+func (repo *Repository) isLink(name string) bool {
+	if repo.Dir == "" {
 		return false
 	}
-	info, err := os.Lstat(v.Path(name))
+	info, err := os.Lstat(repo.Path(name))
 	return err == nil && info.Mode()&fs.ModeSymlink != 0
 }
 
@@ -96,27 +96,27 @@ var errStore = errors.New("cannot store the backup there")
 
 // write atomically creates or replaces a file with the content that fill writes, and returns its
 // stored size.
-func (v *Vault) write(
+func (repo *Repository) write(
 	ctx context.Context, name string, kind backup.Kind, h backup.Header, fill func(io.Writer) error,
 ) (size int64, err error) {
-	return v.writeWith(ctx, name, kind, h, fill, replace)
+	return repo.writeWith(ctx, name, kind, h, fill, replace)
 }
 
 // replace publishes a file durably, in place of any that has its name.
 func replace(f data.Writer) error { return f.Commit(true) }
 
 // writeWith is like write, but publishes the file with commit.
-func (v *Vault) writeWith(
+func (repo *Repository) writeWith(
 	ctx context.Context, name string, kind backup.Kind, h backup.Header,
 	fill func(io.Writer) error, commit func(data.Writer) error,
 ) (size int64, err error) {
-	f, err := v.store.Create(ctx, name)
+	f, err := repo.store.Create(ctx, name)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errStore, err)
 	}
 	defer f.Abort()
 	sum := &countingWriter{Writer: f}
-	w, err := kind.NewWriter(sum, h, v.Key)
+	w, err := kind.NewWriter(sum, h, repo.Key)
 	if err == nil {
 		err = fill(w)
 	}
@@ -126,8 +126,8 @@ func (v *Vault) writeWith(
 	if err == nil {
 		sum.err = commit(f)
 	}
-	if err == nil && sum.err == nil && v.Dir == "" {
-		sum.err = v.confirm(ctx, name, sum.bytes)
+	if err == nil && sum.err == nil && repo.Dir == "" {
+		sum.err = repo.confirm(ctx, name, sum.bytes)
 	}
 	if sum.err != nil {
 		err = fmt.Errorf("%w: %w", errStore, sum.err)
@@ -137,8 +137,8 @@ func (v *Vault) writeWith(
 
 // confirm reads back the end of an object, so that a backup succeeds only once the bucket has all
 // of it. With write-only credentials, it trusts the bucket's acknowledgment instead.
-func (v *Vault) confirm(ctx context.Context, name string, size int64) error {
-	f, err := v.store.Read(ctx, name, size-1, 2)
+func (repo *Repository) confirm(ctx context.Context, name string, size int64) error {
+	f, err := repo.store.Read(ctx, name, size-1, 2)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (v *Vault) confirm(ctx context.Context, name string, size int64) error {
 		err = fmt.Errorf("it does not have the %d bytes that were written", size)
 	}
 	if err != nil {
-		return fmt.Errorf("the bucket does not confirm %s: %w", v.Path(name), err)
+		return fmt.Errorf("the bucket does not confirm %s: %w", repo.Path(name), err)
 	}
 	return nil
 }
@@ -169,11 +169,11 @@ func (w *countingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// verifyKey returns backup.ErrKey unless the file is encrypted with v.Key, or is unencrypted and
-// v.Key is nil.
-func (v *Vault) verifyKey(ctx context.Context, name string, kind backup.Kind) error {
-	return v.Read(ctx, name, kind, func(h backup.Header, _ io.Reader) error {
-		if h.Salt == nil && v.Key != nil {
+// verifyKey returns backup.ErrKey unless the file is encrypted with repo.Key, or is unencrypted and
+// repo.Key is nil.
+func (repo *Repository) verifyKey(ctx context.Context, name string, kind backup.Kind) error {
+	return repo.Read(ctx, name, kind, func(h backup.Header, _ io.Reader) error {
+		if h.Salt == nil && repo.Key != nil {
 			return fmt.Errorf("%w: it is not encrypted", backup.ErrKey)
 		}
 		return nil
@@ -182,24 +182,24 @@ func (v *Vault) verifyKey(ctx context.Context, name string, kind backup.Kind) er
 
 // Read passes a file's header and decoded content to take. A failure of the store is never reported
 // as corruption.
-func (v *Vault) Read(ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error) error {
-	err := v.read(ctx, name, func(f io.Reader) error {
-		h, content, err := kind.NewReader(f, v.Key)
+func (repo *Repository) Read(ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error) error {
+	err := repo.read(ctx, name, func(f io.Reader) error {
+		h, content, err := kind.NewReader(f, repo.Key)
 		if err != nil {
 			return err
 		}
 		return take(h, content)
 	})
 	if code, _ := exit.Of(err); code == exit.Failure && corrupt(err) {
-		return fmt.Errorf("%s: %w", v.Path(name), err)
+		return fmt.Errorf("%s: %w", repo.Path(name), err)
 	}
 	return err
 }
 
 // read opens a file and passes it to decode. If the store fails, read returns that error instead of
 // decode's, because an interrupted download looks like a truncated file to a decoder.
-func (v *Vault) read(ctx context.Context, name string, decode func(io.Reader) error) error {
-	f, err := v.store.Read(ctx, name, 0, -1)
+func (repo *Repository) read(ctx context.Context, name string, decode func(io.Reader) error) error {
+	f, err := repo.store.Read(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return exit.With(exit.Usage, "", err)
 	}
@@ -222,7 +222,7 @@ func (v *Vault) read(ctx context.Context, name string, decode func(io.Reader) er
 	if archived(err) {
 		hint = "restore the object from the bucket's archive storage class, and try again"
 	}
-	return exit.With(code, hint, fmt.Errorf("cannot read %s: %w", v.Path(name), err))
+	return exit.With(code, hint, fmt.Errorf("cannot read %s: %w", repo.Path(name), err))
 }
 
 // recordingReader records read errors other than io.EOF.

@@ -30,9 +30,9 @@ var quiet = fsm.Options{Logger: slog.New(slog.DiscardHandler), Still: true}
 
 // world is a fake cluster, a state machine with its log, and a repository for its backups.
 type world struct {
-	t     *testing.T
-	vault *Vault
-	full  atomic.Bool // makes writes to the repository fail
+	t    *testing.T
+	repo *Repository
+	full atomic.Bool // makes writes to the repository fail
 
 	mu      sync.Mutex // guards the fields below
 	machine *fsm.Machine
@@ -58,9 +58,9 @@ func inWorld(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
 		var err error
-		w.vault, _, err = Open(t.TempDir())
+		w.repo, _, err = Open(t.TempDir())
 		w.must(err)
-		w.vault.store = fillable{w.vault.store, &w.full}
+		w.repo.store = fillable{w.repo.store, &w.full}
 		w.machine, err = fsm.Open(vfs.NewMem(), "state", quiet)
 		w.must(err)
 		defer func() {
@@ -146,7 +146,7 @@ func (w *world) Changes(_ context.Context, cluster string, after uint64, kept bo
 func (w *world) follow(every time.Duration, keep int) (stop func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- (&Follower{Vault: w.vault, From: w, Every: every, Keep: keep}).Run(ctx) }()
+	go func() { ended <- (&Follower{Repository: w.repo, From: w, Every: every, Keep: keep}).Run(ctx) }()
 	synctest.Wait()
 	return func() {
 		cancel()
@@ -155,12 +155,12 @@ func (w *world) follow(every time.Duration, keep int) (stop func()) {
 }
 
 func (w *world) restore(until time.Time) (hash string, err error) {
-	name, err := w.vault.Choose(w.t.Context(), Selection{Until: until})
+	name, err := w.repo.Choose(w.t.Context(), Selection{Until: until})
 	w.must(err)
-	err = w.vault.Read(w.t.Context(), name, backup.State, func(h backup.Header, r io.Reader) error {
+	err = w.repo.Read(w.t.Context(), name, backup.State, func(h backup.Header, r io.Reader) error {
 		m, _, err := fsm.Restore(vfs.NewMem(), "state", r, quiet)
 		w.must(err)
-		if _, err = w.vault.Replay(w.t.Context(), m, h, until); err == nil {
+		if _, err = w.repo.Replay(w.t.Context(), m, h, until); err == nil {
 			hash, err = m.Hash()
 		}
 		return errors.Join(err, m.Close())
@@ -176,7 +176,7 @@ func (w *world) restores(want string, until time.Time) {
 }
 
 func (w *world) find(pattern string) []string {
-	all, err := filepath.Glob(w.vault.Path(pattern))
+	all, err := filepath.Glob(w.repo.Path(pattern))
 	w.must(err)
 	return all
 }
@@ -200,7 +200,7 @@ func TestFollow_NothingIsLostButTheLastSeconds(t *testing.T) {
 		w.full.Store(true)
 		w.work(10)
 		if w.kept != 6 {
-			w.t.Errorf("the cluster was told that entry %d is kept, and the vault has 6", w.kept)
+			w.t.Errorf("the cluster was told that entry %d is kept, and the repository has 6", w.kept)
 		}
 		w.full.Store(false)
 		w.restores(w.work(0), time.Time{})
@@ -233,14 +233,14 @@ func TestFollow_AnEmptyClusterDoesNotTakeThePlaceOfALostOne(t *testing.T) {
 		w.replaceCluster(2)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
-		if code, _ := exit.Of((&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 1}).Run(ctx)); code != exit.Conflict {
+		if code, _ := exit.Of((&Follower{Repository: w.repo, From: w, Every: time.Hour, Keep: 1}).Run(ctx)); code != exit.Conflict {
 			w.t.Errorf("exit code %d", code)
 		}
 		w.restores(lost, time.Time{})
 	})
 }
 
-func TestFollow_TwoMayShareAVault(t *testing.T) {
+func TestFollow_TwoMayShareARepository(t *testing.T) {
 	inWorld(t, func(w *world) {
 		defer w.follow(time.Hour, 5)()
 		w.work(1)
@@ -296,7 +296,7 @@ func TestFiles_StayAsLongAsABackupCanNeedThem(t *testing.T) {
 	inWorld(t, func(w *world) {
 		ctx, store := w.t.Context(), w.t.TempDir()
 		var err error
-		w.vault.Files, err = data.Open(store)
+		w.repo.Files, err = data.Open(store)
 		w.must(err)
 		for _, name := range []string{"jobs/a/part", "jobs/b/part", "jobs/b/.new-1", "large/30/c", "other/d"} {
 			w.must(os.MkdirAll(filepath.Dir(filepath.Join(store, name)), 0o700))
@@ -305,29 +305,29 @@ func TestFiles_StayAsLongAsABackupCanNeedThem(t *testing.T) {
 		take := func(want int) {
 			w.t.Helper()
 			time.Sleep(time.Hour)
-			written, err := w.vault.Take(ctx, w, "")
-			w.must(errors.Join(err, w.vault.RemoveOld(ctx, written, 2)))
-			if got, err := w.vault.CheckFiles(ctx); got != want || err != nil {
+			written, err := w.repo.Take(ctx, w, "")
+			w.must(errors.Join(err, w.repo.RemoveOld(ctx, written, 2)))
+			if got, err := w.repo.CheckFiles(ctx); got != want || err != nil {
 				w.t.Errorf("%d copies, %v; want %d", got, err, want)
 			}
 		}
 		take(3)
-		w.must(errors.Join(w.vault.Files.Remove(ctx, "jobs/a/"), w.vault.CopyFiles(ctx)))
+		w.must(errors.Join(w.repo.Files.Remove(ctx, "jobs/a/"), w.repo.CopyFiles(ctx)))
 		take(3)
 		take(2)
 		w.has("*/jobs/a", 0)
 
-		w.must(errors.Join(os.RemoveAll(store), os.Truncate(w.vault.Path("files/large/30/c"), 40)))
-		if n, err := w.vault.RestoreFiles(ctx, production); n != 1 || !errors.Is(err, backup.ErrDamaged) {
+		w.must(errors.Join(os.RemoveAll(store), os.Truncate(w.repo.Path("files/large/30/c"), 40)))
+		if n, err := w.repo.RestoreFiles(ctx, production); n != 1 || !errors.Is(err, backup.ErrDamaged) {
 			w.t.Errorf("%d files are back, %v", n, err)
 		}
 		if got, err := os.ReadFile(filepath.Join(store, "jobs/b/part")); string(got) != "jobs/b/part" {
 			w.t.Errorf("%q, %v", got, err)
 		}
 
-		w.must(os.Remove(w.vault.Path("files/large/30/c")))
-		w.vault.Key = backup.NewKey([]byte("from now on"))
-		if err := w.vault.CopyFiles(ctx); !errors.Is(err, backup.ErrKey) {
+		w.must(os.Remove(w.repo.Path("files/large/30/c")))
+		w.repo.Key = backup.NewKey([]byte("from now on"))
+		if err := w.repo.CopyFiles(ctx); !errors.Is(err, backup.ErrKey) {
 			w.t.Errorf("copies with a key beside others without: %v", err)
 		}
 	})

@@ -72,16 +72,16 @@ func (s *unreliable) Read(ctx context.Context, name string, from, n int64) (io.R
 func (w *world) inBucket() (bucket, files *unreliable) {
 	store, err := data.Open(w.t.TempDir())
 	w.must(err)
-	bucket, files = &unreliable{Store: w.vault.store}, &unreliable{Store: store}
-	w.vault.store = bucket
-	w.vault.Files = files
-	w.vault.bucket = w.vault.Dir + "/"
-	w.vault.Dir = ""
+	bucket, files = &unreliable{Store: w.repo.store}, &unreliable{Store: store}
+	w.repo.store = bucket
+	w.repo.Files = files
+	w.repo.bucket = w.repo.Dir + "/"
+	w.repo.Dir = ""
 	return bucket, files
 }
 
 func (w *world) addFile(name string) {
-	f, err := w.vault.Files.Create(w.t.Context(), name)
+	f, err := w.repo.Files.Create(w.t.Context(), name)
 	w.must(err)
 	_, err = io.WriteString(f, name)
 	w.must(errors.Join(err, f.Commit(false)))
@@ -91,10 +91,10 @@ func TestTake_CountsOnlyWhatTheBucketHas(t *testing.T) {
 	inWorld(t, func(w *world) {
 		bucket, _ := w.inBucket()
 		bucket.err, bucket.after = fs.ErrPermission, -1
-		_, err := w.vault.Take(w.t.Context(), w, "write-only")
+		_, err := w.repo.Take(w.t.Context(), w, "write-only")
 		w.must(err)
 		bucket.err, bucket.lossy = nil, true
-		if _, err := w.vault.Take(w.t.Context(), w, ""); !errors.Is(err, errStore) {
+		if _, err := w.repo.Take(w.t.Context(), w, ""); !errors.Is(err, errStore) {
 			w.t.Errorf("a dropped backup: %v", err)
 		}
 	})
@@ -110,8 +110,8 @@ func TestRead_AnUnreadableFileIsNotDamaged(t *testing.T) {
 		ctx := w.t.Context()
 		for prefix, read := range map[string]func() error{
 			changesDir: func() error { _, err := w.restore(time.Time{}); return err },
-			filesDir:   func() error { _, err := w.vault.CheckFiles(ctx); return err },
-			"fanfold-": func() error { return (&Follower{Vault: w.vault, From: w}).resume(ctx, "") },
+			filesDir:   func() error { _, err := w.repo.CheckFiles(ctx); return err },
+			"fanfold-": func() error { return (&Follower{Repository: w.repo, From: w}).resume(ctx, "") },
 		} {
 			for _, cause := range []error{fs.ErrPermission, io.ErrUnexpectedEOF} {
 				for _, after := range []int64{-1, 5, 40} {
@@ -171,18 +171,18 @@ func TestArchivedBackup_BlocksNeitherRestoringNorPruning(t *testing.T) {
 		stop := w.follow(10*time.Second, 100)
 		want := w.work(45)
 		stop()
-		all, err := w.vault.catalog(ctx)
+		all, err := w.repo.catalog(ctx)
 		w.must(err)
 		newest := all[len(all)-1]
 		bucket.prefix, bucket.after, bucket.err = all[0].Name, -1, inGlacier{fs.ErrPermission}
 
-		if name, err := w.vault.Choose(ctx, Selection{OneCluster: true}); err != nil || name != newest.Name {
+		if name, err := w.repo.Choose(ctx, Selection{OneCluster: true}); err != nil || name != newest.Name {
 			w.t.Errorf("the newest backup is %q, %v", name, err)
 		}
 		changes := len(w.find("changes/*"))
-		w.must(w.vault.RemoveOld(ctx, newest, len(all)))
+		w.must(w.repo.RemoveOld(ctx, newest, len(all)))
 		w.has("changes/*", changes) // the archived backup is among those to keep, and may need them
-		w.must(w.vault.RemoveOld(ctx, newest, 2))
+		w.must(w.repo.RemoveOld(ctx, newest, 2))
 		w.has("*.backup", 3)
 		w.has(all[0].Name, 1)
 		if left := len(w.find("changes/*")); left >= changes {
@@ -191,11 +191,11 @@ func TestArchivedBackup_BlocksNeitherRestoringNorPruning(t *testing.T) {
 		w.restores(want, time.Time{})
 
 		bucket.prefix = "fanfold-"
-		_, err = w.vault.Choose(ctx, Selection{})
+		_, err = w.repo.Choose(ctx, Selection{})
 		if _, hint := exit.Of(err); !strings.Contains(hint, "archive storage class") {
 			w.t.Errorf("the newest backup is archived: %v, hint %q", err, hint)
 		}
-		w.must((&Follower{Vault: w.vault, From: w}).resume(ctx, ""))
+		w.must((&Follower{Repository: w.repo, From: w}).resume(ctx, ""))
 	})
 }
 

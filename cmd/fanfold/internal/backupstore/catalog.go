@@ -35,25 +35,25 @@ type Backup struct {
 const backupPattern = "fanfold-*Z.backup"
 
 // catalog returns the repository's backups, oldest first. It includes the unreadable ones.
-func (v *Vault) catalog(ctx context.Context) ([]Backup, error) {
-	all, pruned, err := v.listBackups(ctx)
+func (repo *Repository) catalog(ctx context.Context) ([]Backup, error) {
+	all, pruned, err := repo.listBackups(ctx)
 	if pruned && err == nil { // the process that pruned has written a backup, which the listing may lack
-		all, _, err = v.listBackups(ctx)
+		all, _, err = repo.listBackups(ctx)
 	}
 	sortBackups(all)
 	return all, err
 }
 
 // listBackups also reports whether a listed backup was deleted before it could be read.
-func (v *Vault) listBackups(ctx context.Context) (all []Backup, pruned bool, err error) {
-	for f, err := range v.store.List(ctx, "fanfold-") {
+func (repo *Repository) listBackups(ctx context.Context) (all []Backup, pruned bool, err error) {
+	for f, err := range repo.store.List(ctx, "fanfold-") {
 		if err != nil {
 			return nil, false, err
 		}
 		if match, _ := path.Match(backupPattern, f.Name); !match { // the pattern is valid
 			continue
 		}
-		b := v.describe(ctx, f.Name)
+		b := repo.describe(ctx, f.Name)
 		b.Bytes = f.Size
 		switch {
 		case ctx.Err() != nil:
@@ -69,12 +69,12 @@ func (v *Vault) listBackups(ctx context.Context) (all []Backup, pruned bool, err
 	return all, pruned, nil
 }
 
-func (v *Vault) describe(ctx context.Context, name string) Backup {
+func (repo *Repository) describe(ctx context.Context, name string) Backup {
 	b := Backup{Name: name}
-	b.Header, b.err = v.header(ctx, name, backup.State)
+	b.Header, b.err = repo.header(ctx, name, backup.State)
 	if b.err == nil && b.Cluster == "" {
 		b.stopped = true
-		err := v.Read(ctx, name, backup.State, func(_ backup.Header, snapshot io.Reader) (err error) {
+		err := repo.Read(ctx, name, backup.State, func(_ backup.Header, snapshot io.Reader) (err error) {
 			b.Cluster, b.Index, err = fsm.PeekSnapshot(snapshot)
 			return err
 		})
@@ -90,10 +90,10 @@ func (v *Vault) describe(ctx context.Context, name string) Backup {
 }
 
 // header reads a file's header, which needs no key.
-func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
-	err = v.read(ctx, name, func(f io.Reader) (err error) {
+func (repo *Repository) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
+	err = repo.read(ctx, name, func(f io.Reader) (err error) {
 		if h, _, err = kind.NewReader(f, nil); err != nil && !errors.Is(err, backup.ErrKey) {
-			return fmt.Errorf("%s: %w", v.Path(name), err)
+			return fmt.Errorf("%s: %w", repo.Path(name), err)
 		}
 		return nil
 	})
@@ -133,8 +133,8 @@ type Selection struct {
 
 // Choose returns the name of the newest selected backup, or "" if there is none. It fails or warns
 // whenever that may not be the backup that the caller expects.
-func (v *Vault) Choose(ctx context.Context, s Selection) (string, error) {
-	all, err := v.catalog(ctx)
+func (repo *Repository) Choose(ctx context.Context, s Selection) (string, error) {
+	all, err := repo.catalog(ctx)
 	if err = cmp.Or(err, storeFailure(all)); err != nil {
 		return "", err
 	}
@@ -144,53 +144,53 @@ func (v *Vault) Choose(ctx context.Context, s Selection) (string, error) {
 	})
 	// The newest backup may be of an empty cluster, which nodes bootstrapped after they lost their
 	// disks.
-	if err := v.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil && s.OneCluster {
+	if err := repo.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil && s.OneCluster {
 		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
 	}
 	if len(candidates) == 0 {
-		v.warnOfUnreadable(all)
+		repo.warnOfUnreadable(all)
 		return "", nil
 	}
 	chosen := candidates[len(candidates)-1]
 	if chosen.err != nil {
 		return "", chosen.err
 	}
-	v.warnOfUnreadable(all)
-	if err := v.mixed(all); err != nil && s.Cluster == "" {
-		v.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID", err, chosen.Cluster)
+	repo.warnOfUnreadable(all)
+	if err := repo.mixed(all); err != nil && s.Cluster == "" {
+		repo.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID", err, chosen.Cluster)
 	}
 	for _, b := range slices.Backward(candidates) {
 		if b.Cluster == chosen.Cluster && chosen.Index > 0 && b.Index > chosen.Index {
-			v.Note("warning: using %s, but %s is dated earlier and has more log entries: the nodes' disks were "+
+			repo.Note("warning: using %s, but %s is dated earlier and has more log entries: the nodes' disks were "+
 				"rolled back, or a clock was wrong; in that case, name the other file",
-				v.Path(chosen.Name), v.Path(b.Name))
+				repo.Path(chosen.Name), repo.Path(b.Name))
 			break
 		}
 	}
 	return chosen.Name, nil
 }
 
-func (v *Vault) warnOfUnreadable(all []Backup) {
+func (repo *Repository) warnOfUnreadable(all []Backup) {
 	if found := filter(all, func(b Backup) bool { return archived(b.err) }); len(found) > 0 {
-		v.Note("warning: archived backups cannot be read and are ignored: %d, up to %s",
-			len(found), v.Path(found[len(found)-1].Name))
+		repo.Note("warning: archived backups cannot be read and are ignored: %d, up to %s",
+			len(found), repo.Path(found[len(found)-1].Name))
 	}
 	if found := filter(all, func(b Backup) bool { return errors.Is(b.err, backup.ErrDamaged) }); len(found) > 0 {
-		v.Note("warning: files without a valid backup header are ignored: %d, up to %s",
-			len(found), v.Path(found[len(found)-1].Name))
+		repo.Note("warning: files without a valid backup header are ignored: %d, up to %s",
+			len(found), repo.Path(found[len(found)-1].Name))
 	}
 }
 
 // WarnIfMixed warns if the repository has backups of several clusters.
-func (v *Vault) WarnIfMixed(ctx context.Context) {
-	all, _ := v.catalog(ctx) // write-only credentials cannot list
-	if err := v.mixed(all); err != nil {
-		v.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
+func (repo *Repository) WarnIfMixed(ctx context.Context) {
+	all, _ := repo.catalog(ctx) // write-only credentials cannot list
+	if err := repo.mixed(all); err != nil {
+		repo.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
 	}
 }
 
 // mixed returns an error that describes the backups' clusters if there is more than one.
-func (v *Vault) mixed(all []Backup) error {
+func (repo *Repository) mixed(all []Backup) error {
 	var each []string
 	seen := map[string]bool{"": true}
 	for _, b := range slices.Backward(all) {
@@ -204,5 +204,5 @@ func (v *Vault) mixed(all []Backup) error {
 		return nil
 	}
 	return fmt.Errorf("%s contains backups of %d different clusters: %s",
-		v.Path(""), len(each), strings.Join(each, "; "))
+		repo.Path(""), len(each), strings.Join(each, "; "))
 }

@@ -39,7 +39,7 @@ type planted struct {
 
 // shelf is a repository of planted files, and the notes about it.
 type shelf struct {
-	*Vault
+	*Repository
 	t     *testing.T
 	notes strings.Builder
 }
@@ -47,7 +47,7 @@ type shelf struct {
 func newShelf(t *testing.T, files ...planted) *shelf {
 	s := &shelf{t: t}
 	var err error
-	s.Vault, _, err = Open(t.TempDir())
+	s.Repository, _, err = Open(t.TempDir())
 	s.must(err)
 	s.Note = func(format string, args ...any) { fmt.Fprintf(&s.notes, format+"\n", args...) }
 	for _, p := range files {
@@ -189,7 +189,7 @@ func TestChoose_GoesByHeadersAndSaysWhenItMayBeWrong(t *testing.T) {
 func TestWriteBackup_ADatedNameReplacesNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		write := func(cluster string, meanwhile func() error) (Backup, error) {
-			return w.vault.WriteBackup(w.t.Context(), "", backup.Header{Cluster: cluster}, func(io.Writer) error {
+			return w.repo.WriteBackup(w.t.Context(), "", backup.Header{Cluster: cluster}, func(io.Writer) error {
 				return meanwhile()
 			})
 		}
@@ -205,10 +205,10 @@ func TestWriteBackup_ADatedNameReplacesNothing(t *testing.T) {
 			}
 			_, err = write(staging, idle)
 			w.must(err)
-			if got := w.vault.describe(w.t.Context(), first.Name); got.Cluster != production {
+			if got := w.repo.describe(w.t.Context(), first.Name); got.Cluster != production {
 				w.t.Errorf("%s is now of cluster %q", first.Name, got.Cluster)
 			}
-			w.vault.store = opaque{w.vault.store}
+			w.repo.store = opaque{w.repo.store}
 		}
 		w.has("*.backup", 4)
 		w.has(".*", 0)
@@ -218,11 +218,11 @@ func TestWriteBackup_ADatedNameReplacesNothing(t *testing.T) {
 func TestFollow_ResumesBesideOtherBackups(t *testing.T) {
 	for _, down := range []bool{false, true} {
 		inWorld(t, func(w *world) {
-			s := &shelf{Vault: w.vault, t: w.t}
-			_, err := w.vault.Take(w.t.Context(), w, handNamed)
+			s := &shelf{Repository: w.repo, t: w.t}
+			_, err := w.repo.Take(w.t.Context(), w, handNamed)
 			w.must(err)
 			w.work(2)
-			_, err = w.vault.Take(w.t.Context(), w, "")
+			_, err = w.repo.Take(w.t.Context(), w, "")
 			w.must(err)
 			other := s.plant(planted{cluster: staging, hour: 24 * 400, index: 99})
 			w.cut = 3 // only the newer backup can be resumed
@@ -231,7 +231,7 @@ func TestFollow_ResumesBesideOtherBackups(t *testing.T) {
 			defer w.follow(time.Hour, 5)()
 			w.down = false
 			want := w.work(3)
-			w.must(os.Remove(w.vault.Path(other.Name)))
+			w.must(os.Remove(w.repo.Path(other.Name)))
 			w.restores(want, time.Time{})
 			w.has("*.backup", 2)
 		})
@@ -243,13 +243,13 @@ func TestFollow_ResumesBesideOtherBackups(t *testing.T) {
 func TestFollow_StopsIfTheClusterIsBehindTheRepository(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.work(2)
-		taken, err := w.vault.Take(w.t.Context(), w, "")
+		taken, err := w.repo.Take(w.t.Context(), w, "")
 		w.must(err)
-		_, err = w.vault.writeChanges(w.t.Context(), production, []backup.Change{{Index: taken.Index + 1}})
+		_, err = w.repo.writeChanges(w.t.Context(), production, []backup.Change{{Index: taken.Index + 1}})
 		w.must(err)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
-		err = (&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 5}).Run(ctx)
+		err = (&Follower{Repository: w.repo, From: w, Every: time.Hour, Keep: 5}).Run(ctx)
 		if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "rolled back") {
 			w.t.Errorf("the follower ended with %v", err)
 		}
@@ -265,7 +265,7 @@ func TestReplay_WarnsIfTheChangesEndBeforeUntil(t *testing.T) {
 		stop()
 		w.work(3)
 		var notes string
-		w.vault.Note = func(format string, _ ...any) { notes += format }
+		w.repo.Note = func(format string, _ ...any) { notes += format }
 		for until, want := range map[time.Time]bool{early: false, time.Now(): true} {
 			notes = ""
 			_, err := w.restore(until)

@@ -28,8 +28,8 @@ func (p segment) name() string {
 }
 
 // segments lists the segments of a cluster, sorted by first index.
-func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, err error) {
-	for f, err := range v.store.List(ctx, changesDir+cluster) {
+func (repo *Repository) segments(ctx context.Context, cluster string) (all []segment, err error) {
+	for f, err := range repo.store.List(ctx, changesDir+cluster) {
 		if err != nil {
 			return nil, err
 		}
@@ -42,10 +42,10 @@ func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, er
 	return all, nil
 }
 
-func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.Change) (size int64, err error) {
+func (repo *Repository) writeChanges(ctx context.Context, cluster string, all []backup.Change) (size int64, err error) {
 	p := segment{cluster, all[0].Index, all[len(all)-1].Index}
 	h := backup.Header{Cluster: cluster, Taken: time.Now().UTC()}
-	return v.write(ctx, p.name(), backup.Changes, h, func(w io.Writer) error {
+	return repo.write(ctx, p.name(), backup.Changes, h, func(w io.Writer) error {
 		var b []byte
 		for _, c := range all {
 			b = c.Append(b[:0])
@@ -58,10 +58,10 @@ func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.C
 }
 
 // readChanges reads and validates a whole segment, so that no entry of a damaged one is applied.
-func (v *Vault) readChanges(
+func (repo *Repository) readChanges(
 	ctx context.Context, p segment, base backup.Header,
 ) (all []backup.Change, written time.Time, err error) {
-	err = v.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
+	err = repo.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
 		written = h.Taken
 		if h.Cluster != p.cluster || base.Salt != nil && h.Salt == nil {
 			return fmt.Errorf("%w (it is from another cluster, or is not encrypted like the backup)", backup.ErrDamaged)
@@ -78,9 +78,9 @@ func (v *Vault) readChanges(
 // them if that is zero. It returns the point in time that the state has reached. Missing or damaged
 // entries are an error whose hint says how to restore without them, so that data is never lost
 // silently.
-func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
+func (repo *Repository) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
 	reached = base.Taken
-	segments, err := v.segments(ctx, m.ClusterID())
+	segments, err := repo.segments(ctx, m.ClusterID())
 	if err != nil {
 		return reached, err
 	}
@@ -89,18 +89,18 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 		if p.last <= at {
 			continue
 		}
-		all, written, err := v.readChanges(ctx, p, base)
+		all, written, err := repo.readChanges(ctx, p, base)
 		if err != nil && !corrupt(err) { // the segment may be intact, so do not advise skipping it
 			return reached, err
 		}
 		if p.first > at+1 {
-			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, v.Path(changesDir))
+			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, repo.Path(changesDir))
 		}
 		// A segment can be older than the backup and still continue it, if that is of a lagging
 		// node.
 		if err == nil && written.Before(base.Taken) && !sameHistory(m, all) {
 			err = fmt.Errorf("the changes in %s do not continue this backup: the nodes' disks were rolled back "+
-				"before it was taken", v.Path(p.name()))
+				"before it was taken", repo.Path(p.name()))
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -116,7 +116,7 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 			}
 			if len(c.Data) > 0 {
 				if _, err := m.Apply([]fsm.LogEntry{{Index: c.Index, Term: c.Term, Data: c.Data}}); err != nil {
-					return reached, fmt.Errorf("entry %d in %s: %w", c.Index, v.Path(p.name()), err)
+					return reached, fmt.Errorf("entry %d in %s: %w", c.Index, repo.Path(p.name()), err)
 				}
 			}
 			at = c.Index
@@ -126,7 +126,7 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 		}
 	}
 	if reached.Before(until) {
-		v.Note("warning: the backup and its recorded changes end at %s: "+
+		repo.Note("warning: the backup and its recorded changes end at %s: "+
 			"anything that happened between then and --until is not restored", reached.Format(time.RFC3339))
 	}
 	return reached, nil

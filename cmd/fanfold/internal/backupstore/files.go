@@ -45,59 +45,59 @@ func filesIn(ctx context.Context, store data.Store, dir string) (map[string]data
 	return all, nil
 }
 
-// CopyFiles copies new files from v.Files to the repository, and writes tombstones for deleted
+// CopyFiles copies new files from repo.Files to the repository, and writes tombstones for deleted
 // ones.
-func (v *Vault) CopyFiles(ctx context.Context) error { return v.syncFiles(ctx, true) }
+func (repo *Repository) CopyFiles(ctx context.Context) error { return repo.syncFiles(ctx, true) }
 
 // syncFiles implements CopyFiles. It reuses the cached listing of the repository unless relist is
 // set, because buckets charge for each listing.
-func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
-	if v.Files == nil {
+func (repo *Repository) syncFiles(ctx context.Context, relist bool) error {
+	if repo.Files == nil {
 		return nil
 	}
-	v.copyMu.Lock()
-	defer v.copyMu.Unlock()
-	if relist || v.copies == nil {
-		if err := v.listCopies(ctx); err != nil {
+	repo.copyMu.Lock()
+	defer repo.copyMu.Unlock()
+	if relist || repo.copies == nil {
+		if err := repo.listCopies(ctx); err != nil {
 			return err
 		}
 	}
-	files, err := filesIn(ctx, v.Files, "")
+	files, err := filesIn(ctx, repo.Files, "")
 	if err != nil {
 		return err
 	}
 	for name, e := range files {
-		_, copied := v.copies[name]
-		_, back := v.gone[name]
+		_, copied := repo.copies[name]
+		_, back := repo.gone[name]
 		if copied && !back {
 			continue
 		}
 		// A file that has reappeared is copied again, because another process may have deleted the
 		// copy.
-		err := v.copyFile(ctx, e)
+		err := repo.copyFile(ctx, e)
 		if back && err == nil {
-			err = v.removeTombstone(ctx, name)
+			err = repo.removeTombstone(ctx, name)
 		}
 		switch {
 		case errors.Is(err, errVanished):
 			continue
 		case errors.Is(err, errForeign):
-			v.Note("warning: %s is not backed up: %v", name, err)
+			repo.Note("warning: %s is not backed up: %v", name, err)
 		case err != nil:
 			return fmt.Errorf("copy %s from the data store: %w", name, err)
 		}
-		v.copies[name] = e
-		delete(v.gone, name)
+		repo.copies[name] = e
+		delete(repo.gone, name)
 	}
-	for name, e := range v.copies {
+	for name, e := range repo.copies {
 		_, there := files[name]
-		if _, marked := v.gone[name]; there || marked {
+		if _, marked := repo.gone[name]; there || marked {
 			continue
 		}
-		if err := v.writeTombstone(ctx, name); err != nil {
+		if err := repo.writeTombstone(ctx, name); err != nil {
 			return err
 		}
-		v.gone[name] = e
+		repo.gone[name] = e
 	}
 	return nil
 }
@@ -107,67 +107,67 @@ var errForeign = errors.New("it is damaged, or was not written by `fanfold backu
 
 // ownHeader returns the header of a copy or tombstone, or errForeign. Any name is possible in their
 // directories, so only a header that repeats the name shows that Fanfold wrote the file there.
-func (v *Vault) ownHeader(ctx context.Context, dir, name string) (backup.Header, error) {
-	if !v.isLink(dir + name) {
-		h, err := v.header(ctx, dir+name, backup.File)
+func (repo *Repository) ownHeader(ctx context.Context, dir, name string) (backup.Header, error) {
+	if !repo.isLink(dir + name) {
+		h, err := repo.header(ctx, dir+name, backup.File)
 		if err == nil && h.Name == name || err != nil && !errors.Is(err, backup.ErrDamaged) {
 			return h, err
 		}
 	}
-	return backup.Header{}, fmt.Errorf("%s is in the way: %w", v.Path(dir+name), errForeign)
+	return backup.Header{}, fmt.Errorf("%s is in the way: %w", repo.Path(dir+name), errForeign)
 }
 
 // isForeign reports whether a file under filesDir or goneDir is known not to be Fanfold's.
-func (v *Vault) isForeign(ctx context.Context, dir, name string) bool {
-	_, err := v.ownHeader(ctx, dir, name)
+func (repo *Repository) isForeign(ctx context.Context, dir, name string) bool {
+	_, err := repo.ownHeader(ctx, dir, name)
 	return errors.Is(err, errForeign)
 }
 
 // writeTombstone records that the original of a copy has disappeared. The tombstone is never dated
 // before an existing backup, even if the clock has gone backwards: that backup may need the copy.
-func (v *Vault) writeTombstone(ctx context.Context, name string) error {
-	if v.isForeign(ctx, filesDir, name) || v.isForeign(ctx, goneDir, name) {
+func (repo *Repository) writeTombstone(ctx context.Context, name string) error {
+	if repo.isForeign(ctx, filesDir, name) || repo.isForeign(ctx, goneDir, name) {
 		return nil
 	}
-	if v.latest.IsZero() {
-		all, err := v.catalog(ctx)
+	if repo.latest.IsZero() {
+		all, err := repo.catalog(ctx)
 		if err != nil {
 			return err
 		}
-		v.latest = time.Now()
+		repo.latest = time.Now()
 		for _, b := range all {
-			if b.err == nil && b.Taken.After(v.latest) {
-				v.latest = b.Taken
+			if b.err == nil && b.Taken.After(repo.latest) {
+				repo.latest = b.Taken
 			}
 		}
 	}
 	tombstone := backup.Header{Name: name, Taken: time.Now().UTC()}
-	if v.latest.After(tombstone.Taken) {
-		tombstone.Taken = v.latest.UTC()
+	if repo.latest.After(tombstone.Taken) {
+		tombstone.Taken = repo.latest.UTC()
 	}
-	_, err := v.write(ctx, goneDir+name, backup.File, tombstone, func(io.Writer) error { return nil })
+	_, err := repo.write(ctx, goneDir+name, backup.File, tombstone, func(io.Writer) error { return nil })
 	return err
 }
 
-func (v *Vault) removeTombstone(ctx context.Context, name string) error {
-	if v.isForeign(ctx, goneDir, name) {
+func (repo *Repository) removeTombstone(ctx context.Context, name string) error {
+	if repo.isForeign(ctx, goneDir, name) {
 		return nil
 	}
-	return v.store.Remove(ctx, goneDir+name)
+	return repo.store.Remove(ctx, goneDir+name)
 }
 
-func (v *Vault) listCopies(ctx context.Context) error {
-	v.copies = nil
-	v.latest = time.Time{}
-	copies, err := filesIn(ctx, v.store, filesDir)
+func (repo *Repository) listCopies(ctx context.Context) error {
+	repo.copies = nil
+	repo.latest = time.Time{}
+	copies, err := filesIn(ctx, repo.store, filesDir)
 	if err == nil {
-		v.gone, err = filesIn(ctx, v.store, goneDir)
+		repo.gone, err = filesIn(ctx, repo.store, goneDir)
 	}
 	if err == nil {
-		err = v.checkKey(ctx, copies)
+		err = repo.checkKey(ctx, copies)
 	}
 	if err == nil {
-		v.copies = copies
+		repo.copies = copies
 	}
 	return err
 }
@@ -175,11 +175,11 @@ func (v *Vault) listCopies(ctx context.Context) error {
 // errVanished reports a file that its job deleted before it could be copied.
 var errVanished = errors.New("the file is gone")
 
-// checkKey verifies that one of the existing copies uses v.Key. All backups share the copies, so a
+// checkKey verifies that one of the existing copies uses repo.Key. All backups share the copies, so a
 // backup with a different key could not be restored with its files.
-func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) error {
+func (repo *Repository) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
-		if err := v.verifyKey(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
+		if err := repo.verifyKey(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
 			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
 		} else if transient(err) {
 			return err
@@ -190,12 +190,12 @@ func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) erro
 	return nil
 }
 
-func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
+func (repo *Repository) copyFile(ctx context.Context, e data.Entry) error {
 	// A listing omits the files behind a link to a directory.
-	if _, err := v.ownHeader(ctx, filesDir, e.Name); errors.Is(err, errForeign) {
+	if _, err := repo.ownHeader(ctx, filesDir, e.Name); errors.Is(err, errForeign) {
 		return err
 	}
-	f, err := v.Files.Read(ctx, e.Name, 0, -1)
+	f, err := repo.Files.Read(ctx, e.Name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errVanished
 	} else if err != nil {
@@ -209,7 +209,7 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 		}
 	}
 	h := backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}
-	_, err = v.write(ctx, filesDir+e.Name, backup.File, h, func(w io.Writer) error {
+	_, err = repo.write(ctx, filesDir+e.Name, backup.File, h, func(w io.Writer) error {
 		return copyExact(w, f, e.Size)
 	})
 	return err
@@ -224,16 +224,16 @@ func copyExact(to io.Writer, from io.Reader, size int64) error {
 }
 
 // CountFiles returns the number of copied files.
-func (v *Vault) CountFiles(ctx context.Context) (int, error) {
-	copies, err := filesIn(ctx, v.store, filesDir)
+func (repo *Repository) CountFiles(ctx context.Context) (int, error) {
+	copies, err := filesIn(ctx, repo.store, filesDir)
 	return len(copies), err
 }
 
 // CheckFiles verifies every copied file by reading it, and returns their number.
-func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
-	copies, err := filesIn(ctx, v.store, filesDir)
+func (repo *Repository) CheckFiles(ctx context.Context) (int, error) {
+	copies, err := filesIn(ctx, repo.store, filesDir)
 	for name := range copies {
-		if err := v.readFile(ctx, name, io.Discard); corrupt(err) {
+		if err := repo.readFile(ctx, name, io.Discard); corrupt(err) {
 			return 0, exit.With(exit.Corruption, "move it away: the next backup with --files copies it again", err)
 		} else if err != nil {
 			return 0, err
@@ -242,12 +242,12 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	return len(copies), err
 }
 
-// RestoreFiles restores the files that are missing from v.Files, and returns how many it restored.
+// RestoreFiles restores the files that are missing from repo.Files, and returns how many it restored.
 // cluster is the one that was backed up. It continues past damaged copies and reports them together
 // at the end.
-func (v *Vault) RestoreFiles(ctx context.Context, cluster string) (n int, damaged error) {
-	copies, errCopies := filesIn(ctx, v.store, filesDir)
-	files, err := filesIn(ctx, v.Files, "")
+func (repo *Repository) RestoreFiles(ctx context.Context, cluster string) (n int, damaged error) {
+	copies, errCopies := filesIn(ctx, repo.store, filesDir)
+	files, err := filesIn(ctx, repo.Files, "")
 	if err := errors.Join(err, errCopies); err != nil {
 		return 0, err
 	}
@@ -258,10 +258,10 @@ func (v *Vault) RestoreFiles(ctx context.Context, cluster string) (n int, damage
 		}
 		// The listing omits files behind a link to a directory, and those that a running cluster has
 		// written since.
-		if _, there := files[name]; there || exists(ctx, v.Files, name) {
+		if _, there := files[name]; there || exists(ctx, repo.Files, name) {
 			continue
 		}
-		switch err := v.restoreFile(ctx, name); {
+		switch err := repo.restoreFile(ctx, name); {
 		case err == nil:
 			n++
 		case corrupt(err):
@@ -273,20 +273,20 @@ func (v *Vault) RestoreFiles(ctx context.Context, cluster string) (n int, damage
 	return n, damaged
 }
 
-func (v *Vault) restoreFile(ctx context.Context, name string) error {
-	w, err := v.Files.Create(ctx, name)
+func (repo *Repository) restoreFile(ctx context.Context, name string) error {
+	w, err := repo.Files.Create(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer w.Abort()
-	if err := v.readFile(ctx, name, w); err != nil {
+	if err := repo.readFile(ctx, name, w); err != nil {
 		return err
 	}
 	return w.Commit(true)
 }
 
-func (v *Vault) readFile(ctx context.Context, name string, to io.Writer) error {
-	return v.Read(ctx, filesDir+name, backup.File, func(h backup.Header, r io.Reader) error {
+func (repo *Repository) readFile(ctx context.Context, name string, to io.Writer) error {
+	return repo.Read(ctx, filesDir+name, backup.File, func(h backup.Header, r io.Reader) error {
 		if h.Name != name {
 			return fmt.Errorf("%w (it is a copy of %q)", backup.ErrDamaged, h.Name)
 		}

@@ -35,10 +35,10 @@ const (
 // and takes a full backup periodically. Full backups run concurrently with the copying, because the
 // nodes may truncate their logs in the meantime.
 type Follower struct {
-	Vault *Vault
-	From  Source
-	Every time.Duration // maximum interval between full backups while the log grows
-	Keep  int           // number of full backups to keep; at least 1
+	Repository *Repository
+	From       Source
+	Every      time.Duration // maximum interval between full backups while the log grows
+	Keep       int           // number of full backups to keep; at least 1
 
 	owner    string       // ID of the cluster that the repository belongs to
 	cluster  string       // equal to owner once a log position is known, and "" before
@@ -75,7 +75,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	f.changed = make(chan struct{}, 1)
 	background.Go(func() { f.copyFiles(ctx) })
 	var taking chan backupResult
-	failures := failureLog{what: "changes", note: f.Vault.Note}
+	failures := failureLog{what: "changes", note: f.Repository.Note}
 	for {
 		more, err := f.fetch(ctx)
 		if ctx.Err() != nil {
@@ -106,7 +106,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			case f.base.Cluster == "" && !transient(t.failure):
 				return t.failure
 			default:
-				f.Vault.Note("backup failed; retrying in %v: %v", backupRetryDelay, t.failure)
+				f.Repository.Note("backup failed; retrying in %v: %v", backupRetryDelay, t.failure)
 				f.retryAt = time.Now().Add(backupRetryDelay)
 			}
 		}
@@ -115,7 +115,7 @@ func (f *Follower) Run(ctx context.Context) error {
 
 // start loads the position in the repository, retrying while the bucket is temporarily unavailable.
 func (f *Follower) start(ctx context.Context) error {
-	failures := failureLog{what: "changes", note: f.Vault.Note}
+	failures := failureLog{what: "changes", note: f.Repository.Note}
 	for {
 		// This request tells a node that backups are expected, so that its alert fires even if none
 		// is ever stored. Errors can be ignored here, because fetch gets them again.
@@ -126,7 +126,7 @@ func (f *Follower) start(ctx context.Context) error {
 		// copied. A cluster that fetch is going to reject must not write tombstones.
 		rejected := f.seen && f.owner != "" && f.owner != now.Cluster
 		if err == nil && f.cluster == "" && !rejected {
-			err = f.Vault.CopyFiles(ctx)
+			err = f.Repository.CopyFiles(ctx)
 		}
 		if !transient(err) {
 			return err
@@ -144,7 +144,7 @@ func (f *Follower) start(ctx context.Context) error {
 // the backup uses the current key. If the repository has none of that cluster, or cluster is ""
 // because no node has responded yet, the cluster of the newest backup owns the repository.
 func (f *Follower) resume(ctx context.Context, cluster string) error {
-	all, err := f.Vault.catalog(ctx)
+	all, err := f.Repository.catalog(ctx)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (f *Follower) resume(ctx context.Context, cluster string) error {
 		f.owner, f.cluster = owner, ""
 		return nil // Run takes a new full backup, or rejects the cluster
 	}
-	segments, err := f.Vault.segments(ctx, base.Cluster)
+	segments, err := f.Repository.segments(ctx, base.Cluster)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (f *Follower) resume(ctx context.Context, cluster string) error {
 		}
 	}
 	if newest.last > 0 {
-		changes, _, err := f.Vault.readChanges(ctx, newest, base.Header)
+		changes, _, err := f.Repository.readChanges(ctx, newest, base.Header)
 		if transient(err) {
 			return err
 		}
@@ -181,7 +181,7 @@ func (f *Follower) resume(ctx context.Context, cluster string) error {
 			f.setLast(changes)
 		}
 	}
-	f.Vault.Note("resuming after %s and its changes up to entry %d", f.Vault.Path(base.Name), f.at)
+	f.Repository.Note("resuming after %s and its changes up to entry %d", f.Repository.Path(base.Name), f.at)
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (f *Follower) resumable(ctx context.Context, all []Backup, cluster string) 
 	if base.Index == 0 || slices.ContainsFunc(newer, func(b Backup) bool { return b.err != nil }) {
 		return Backup{}, storeFailure(newer)
 	}
-	if err = f.Vault.verifyKey(ctx, base.Name, backup.State); corrupt(err) {
+	if err = f.Repository.verifyKey(ctx, base.Name, backup.State); corrupt(err) {
 		return Backup{}, nil
 	}
 	return base, err
@@ -243,7 +243,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.restorable())
 	cut := errors.Is(err, api.ErrLogCut)
 	if cut {
-		f.Vault.Note("the nodes no longer have entry %d: later changes are not protected until the next full backup completes", f.at+1)
+		f.Repository.Note("the nodes no longer have entry %d: later changes are not protected until the next full backup completes", f.at+1)
 		now, _, err = f.From.Changes(ctx, "", 0, false)
 	}
 	if err != nil {
@@ -263,7 +263,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if f.owner != "" && now.Cluster != f.owner {
 		return false, exit.With(exit.Conflict, "if its nodes have lost their data, recover with `fanfold restore`; a "+
 			"new or restored cluster needs its own backup directory",
-			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s", f.Vault.Path(""), f.owner, now.Cluster))
+			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s", f.Repository.Path(""), f.owner, now.Cluster))
 	}
 	if cut || f.cluster == "" {
 		f.owner, f.cluster = now.Cluster, now.Cluster
@@ -285,7 +285,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	size, err := f.Vault.writeChanges(ctx, f.cluster, all)
+	size, err := f.Repository.writeChanges(ctx, f.cluster, all)
 	if err != nil {
 		return false, err
 	}
@@ -300,14 +300,14 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 
 // takeBackup takes a full backup and then deletes old ones.
 func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
-	t.Backup, t.failure = f.Vault.Take(ctx, f.From, "")
+	t.Backup, t.failure = f.Repository.Take(ctx, f.From, "")
 	if t.failure != nil {
 		return t
 	}
-	f.Vault.Note("%s: %s, from node %s; backing up changes every %v",
-		f.Vault.Path(t.Name), output.Bytes(t.Bytes), t.Node, FollowEvery)
-	if err := f.Vault.RemoveOld(ctx, t.Backup, f.Keep); err != nil && ctx.Err() == nil {
-		f.Vault.Note("could not delete old backups: %v", err)
+	f.Repository.Note("%s: %s, from node %s; backing up changes every %v",
+		f.Repository.Path(t.Name), output.Bytes(t.Bytes), t.Node, FollowEvery)
+	if err := f.Repository.RemoveOld(ctx, t.Backup, f.Keep); err != nil && ctx.Err() == nil {
+		f.Repository.Note("could not delete old backups: %v", err)
 	}
 	return t
 }
@@ -315,14 +315,14 @@ func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
 // copyFiles copies the jobs' files until ctx is done. It runs in its own goroutine, so that a large
 // file does not delay log entries.
 func (f *Follower) copyFiles(ctx context.Context) {
-	failures := failureLog{what: "files", note: f.Vault.Note}
+	failures := failureLog{what: "files", note: f.Repository.Note}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(FollowEvery):
 		}
-		err := f.Vault.syncFiles(ctx, false)
+		err := f.Repository.syncFiles(ctx, false)
 		if ctx.Err() != nil {
 			return
 		}

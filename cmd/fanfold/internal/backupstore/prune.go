@@ -18,32 +18,32 @@ import (
 //
 // It deletes nothing of other clusters: nodes that have all lost their disks bootstrap a new, empty
 // cluster, whose backups must not displace the ones that are needed for recovery.
-func (v *Vault) RemoveOld(ctx context.Context, written Backup, keep int) error {
-	all, err := v.catalog(ctx)
+func (repo *Repository) RemoveOld(ctx context.Context, written Backup, keep int) error {
+	all, err := repo.catalog(ctx)
 	if err = cmp.Or(err, storeFailure(all)); err != nil {
 		return err
 	}
 	at := slices.IndexFunc(all, func(b Backup) bool { return b.Name == written.Name })
 	if at < 0 {
-		v.Note("%s has already been deleted, so no older backup is", v.Path(written.Name))
+		repo.Note("%s has already been deleted, so no older backup is", repo.Path(written.Name))
 		return nil
 	}
 	if all[at].err != nil || !all[at].Taken.Equal(written.Taken) {
-		return fmt.Errorf("%s is no longer the backup that was written: take another", v.Path(written.Name))
+		return fmt.Errorf("%s is no longer the backup that was written: take another", repo.Path(written.Name))
 	}
-	p := v.planPruning(all, at, keep)
+	p := repo.planPruning(all, at, keep)
 	for _, b := range p.expired {
-		if err := v.store.Remove(ctx, b.Name); err != nil {
+		if err := repo.store.Remove(ctx, b.Name); err != nil {
 			return err
 		}
-		v.Note("removed %s", v.Path(b.Name))
+		repo.Note("removed %s", repo.Path(b.Name))
 	}
-	v.noteSpared(p)
+	repo.noteSpared(p)
 	if p.unreadable != nil {
-		v.Note("keeping old changes and files, because a backup's header is unreadable: %v", p.unreadable)
+		repo.Note("keeping old changes and files, because a backup's header is unreadable: %v", p.unreadable)
 		return nil
 	}
-	if err := v.removeSegments(ctx, all[at].Cluster, p.lowestIndex); err != nil {
+	if err := repo.removeSegments(ctx, all[at].Cluster, p.lowestIndex); err != nil {
 		return err
 	}
 	// Copies do not record which cluster needs them, and one cluster writes tombstones for the files
@@ -51,7 +51,7 @@ func (v *Vault) RemoveOld(ctx context.Context, written Backup, keep int) error {
 	if p.foreign > 0 || p.archived > 0 {
 		return nil
 	}
-	return v.removeGone(ctx, p.earliest)
+	return repo.removeGone(ctx, p.earliest)
 }
 
 // pruning is the plan of one RemoveOld.
@@ -73,11 +73,11 @@ type pruning struct {
 // planPruning decides what to delete from a catalog in which all[at] has just been written. Backups
 // that are ordered after it stay, and do not count: they are another process's to prune, or their
 // headers are misleading, and then they must not displace the current ones.
-func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
+func (repo *Repository) planPruning(all []Backup, at, keep int) pruning {
 	written := all[at]
 	p := pruning{lowestIndex: written.Index, earliest: written.Taken}
 	kept := 1
-	linked := v.linkTargets()
+	linked := repo.linkTargets()
 	for i, b := range slices.Backward(all) {
 		_, dated := parseDated(b.Name)
 		recent := i > at || kept < keep
@@ -99,7 +99,7 @@ func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
 		}
 		// A stopped node's disk may have entries that no other backup has, or lack some, so the two
 		// kinds do not replace each other.
-		prunable := dated && b.stopped == written.stopped && !v.isLink(b.Name) && !linked[b.Name]
+		prunable := dated && b.stopped == written.stopped && !repo.isLink(b.Name) && !linked[b.Name]
 		switch {
 		case prunable && !recent:
 			p.expired = append(p.expired, b)
@@ -119,17 +119,17 @@ func (v *Vault) planPruning(all []Backup, at, keep int) pruning {
 
 // linkTargets returns the names of the repository's files to which a symbolic link beside them leads.
 // An operator makes such a link to keep a backup.
-func (v *Vault) linkTargets() map[string]bool {
+func (repo *Repository) linkTargets() map[string]bool {
 	targets := map[string]bool{}
-	if v.Dir == "" {
+	if repo.Dir == "" {
 		return targets
 	}
-	entries, _ := os.ReadDir(v.Dir) // the catalog has just listed it
+	entries, _ := os.ReadDir(repo.Dir) // the catalog has just listed it
 	for _, e := range entries {
 		if e.Type()&fs.ModeSymlink == 0 {
 			continue
 		}
-		if target, err := filepath.EvalSymlinks(v.Path(e.Name())); err == nil {
+		if target, err := filepath.EvalSymlinks(repo.Path(e.Name())); err == nil {
 			targets[filepath.Base(target)] = true
 		}
 	}
@@ -137,38 +137,38 @@ func (v *Vault) linkTargets() map[string]bool {
 }
 
 // noteSpared explains why the repository holds more than was asked for.
-func (v *Vault) noteSpared(p pruning) {
+func (repo *Repository) noteSpared(p pruning) {
 	if p.foreign > 0 {
-		v.Note("backups in %s from another cluster are not deleted automatically: %d; "+
-			"neither are its changes, nor any copied job files", v.Path(""), p.foreign)
+		repo.Note("backups in %s from another cluster are not deleted automatically: %d; "+
+			"neither are its changes, nor any copied job files", repo.Path(""), p.foreign)
 	}
 	if p.archived > 0 {
-		v.Note("archived backups in %s are not deleted automatically, so let a lifecycle rule expire them: %d",
-			v.Path(""), p.archived)
+		repo.Note("archived backups in %s are not deleted automatically, so let a lifecycle rule expire them: %d",
+			repo.Path(""), p.archived)
 	}
 	if p.damaged > 0 {
-		v.Note("files in %s without a valid backup header are not deleted automatically: %d", v.Path(""), p.damaged)
+		repo.Note("files in %s without a valid backup header are not deleted automatically: %d", repo.Path(""), p.damaged)
 	}
 	if p.pinned != nil {
-		v.Note("%s is not deleted automatically, and keeps all later changes and job files: "+
-			"move it elsewhere to free them", v.Path(p.pinned.Name))
+		repo.Note("%s is not deleted automatically, and keeps all later changes and job files: "+
+			"move it elsewhere to free them", repo.Path(p.pinned.Name))
 	}
 }
 
 // removeSegments deletes a cluster's segments that end at or before the given index.
-func (v *Vault) removeSegments(ctx context.Context, cluster string, upTo uint64) error {
+func (repo *Repository) removeSegments(ctx context.Context, cluster string, upTo uint64) error {
 	if cluster == "" {
 		return nil
 	}
-	segments, err := v.segments(ctx, cluster)
+	segments, err := repo.segments(ctx, cluster)
 	if err != nil {
 		return err
 	}
 	for _, p := range segments {
-		if p.last > upTo || v.isLink(p.name()) {
+		if p.last > upTo || repo.isLink(p.name()) {
 			continue
 		}
-		if err := v.store.Remove(ctx, p.name()); err != nil {
+		if err := repo.store.Remove(ctx, p.name()); err != nil {
 			return err
 		}
 	}
@@ -176,16 +176,16 @@ func (v *Vault) removeSegments(ctx context.Context, cluster string, upTo uint64)
 }
 
 // removeGone deletes the copies and tombstones of files that disappeared before the given time.
-func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
-	v.copyMu.Lock()
-	defer v.copyMu.Unlock()
-	v.copies = nil
-	gone, err := filesIn(ctx, v.store, goneDir)
+func (repo *Repository) removeGone(ctx context.Context, before time.Time) error {
+	repo.copyMu.Lock()
+	defer repo.copyMu.Unlock()
+	repo.copies = nil
+	gone, err := filesIn(ctx, repo.store, goneDir)
 	if err != nil {
 		return err
 	}
 	for name := range gone {
-		err := v.removeCopy(ctx, name, before)
+		err := repo.removeCopy(ctx, name, before)
 		if err != nil && !archived(err) && !errors.Is(err, errForeign) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -194,16 +194,16 @@ func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
 }
 
 // removeCopy deletes a copy and its tombstone if that is older than the given time.
-func (v *Vault) removeCopy(ctx context.Context, name string, before time.Time) error {
-	tombstone, err := v.ownHeader(ctx, goneDir, name)
+func (repo *Repository) removeCopy(ctx context.Context, name string, before time.Time) error {
+	tombstone, err := repo.ownHeader(ctx, goneDir, name)
 	if err != nil || !tombstone.Taken.Before(before) {
 		return err
 	}
-	if _, err = v.ownHeader(ctx, filesDir, name); err == nil {
-		err = v.store.Remove(ctx, filesDir+name)
+	if _, err = repo.ownHeader(ctx, filesDir, name); err == nil {
+		err = repo.store.Remove(ctx, filesDir+name)
 	}
 	if err != nil && !errors.Is(err, errForeign) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return v.store.Remove(ctx, goneDir+name)
+	return repo.store.Remove(ctx, goneDir+name)
 }

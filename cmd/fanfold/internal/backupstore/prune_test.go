@@ -121,7 +121,7 @@ func TestRemoveOld_DeletesOnlyItsOwnAndWhatNoBackupNeeds(t *testing.T) {
 
 func TestRemoveOld_KnowsTheClusterOfAStoppedNodesBackup(t *testing.T) {
 	inWorld(t, func(w *world) {
-		s := &shelf{Vault: w.vault, t: w.t}
+		s := &shelf{Repository: w.repo, t: w.t}
 		ofDisk := func() Backup {
 			w.work(1)
 			written, err := s.WriteBackup(w.t.Context(), "", backup.Header{Taken: time.Now()}, func(to io.Writer) error {

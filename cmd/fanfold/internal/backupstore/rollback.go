@@ -75,5 +75,5 @@ func (f *Follower) confirmRollback(ctx context.Context) error {
 func (f *Follower) rolledBack(evidence string) error {
 	return exit.With(exit.Conflict, "restore from it if that was a mistake, and otherwise use a new backup directory",
 		fmt.Errorf("%s has the log of cluster %s up to entry %d, but the nodes %s: their disks were rolled back",
-			f.Vault.Path(""), f.cluster, f.at, evidence))
+			f.Repository.Path(""), f.cluster, f.at, evidence))
 }

@@ -35,7 +35,7 @@ func TestReplay_RejectsChangesFromBeforeARollback(t *testing.T) {
 		inWorld(t, func(w *world) {
 			w.followAndRollBack()
 			want := w.work(entries)
-			_, err := w.vault.Take(w.t.Context(), w, "")
+			_, err := w.repo.Take(w.t.Context(), w, "")
 			w.must(err)
 			_, err = w.restore(time.Time{})
 			code, hint := exit.Of(err)
@@ -53,7 +53,7 @@ func TestReplay_ContinuesALaterBackupOfALaggingNode(t *testing.T) {
 	inWorld(t, func(w *world) {
 		want := w.followAndRollBack()
 		w.work(0)
-		_, err := w.vault.Take(w.t.Context(), w, "")
+		_, err := w.repo.Take(w.t.Context(), w, "")
 		w.must(err)
 		w.restores(want, time.Time{})
 	})
@@ -65,7 +65,7 @@ func TestFollow_StopsIfARolledBackClusterHasOvertakenTheRepository(t *testing.T)
 		w.work(12)
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
-		err := (&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 5}).Run(ctx)
+		err := (&Follower{Repository: w.repo, From: w, Every: time.Hour, Keep: 5}).Run(ctx)
 		if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "rolled back") {
 			w.t.Errorf("the follower ended with %v", err)
 		}

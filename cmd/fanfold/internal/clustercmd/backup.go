@@ -107,7 +107,7 @@ directory is damaged. If a part of the data is lost, the command fails with exit
 	return cmd
 }
 
-func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name string, f backupFlags) (err error) {
+func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Repository, name string, f backupFlags) (err error) {
 	var from string
 	var written backupstore.Backup
 	if f.disk != "" {
@@ -124,7 +124,7 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name str
 			return err
 		}
 		if f.follow {
-			return (&backupstore.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
+			return (&backupstore.Follower{Repository: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
 		}
 		if err := checkBackupTarget(ctx, to, name, f.keyFile, a.Target.TLS); err != nil {
 			return err
@@ -148,7 +148,7 @@ func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name str
 
 // openBackups opens the backup repository at address, with the optional key file and data store.
 // name is empty if address is a directory.
-func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vault, name string, err error) {
+func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Repository, name string, err error) {
 	secret, err := readKeyFile(keyFile)
 	if err != nil {
 		return nil, "", err
@@ -164,7 +164,7 @@ func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vau
 }
 
 func backupOfDisk(
-	ctx context.Context, a *cli.App, to *backupstore.Vault, name string, f backupFlags,
+	ctx context.Context, a *cli.App, to *backupstore.Repository, name string, f backupFlags,
 ) (written backupstore.Backup, from string, err error) {
 	// Create the scratch directory next to the backup, where there is room. For a bucket, to.Dir is
 	// "", which selects the temporary directory.

@@ -17,7 +17,7 @@ import (
 // checkBackupTarget examines the file that `fanfold backup FILE` is about to replace. The user
 // named it, so replacing something other than a backup only warns, unless the loss would make
 // backups or the cluster unusable. name is "" for a directory, in which nothing is replaced.
-func checkBackupTarget(ctx context.Context, to *backupstore.Vault, name, keyFile, tlsDir string) error {
+func checkBackupTarget(ctx context.Context, to *backupstore.Repository, name, keyFile, tlsDir string) error {
 	if name == "" {
 		return nil
 	}

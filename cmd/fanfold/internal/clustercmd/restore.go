@@ -118,7 +118,7 @@ func restoredAccess(tokens *fsm.Tokens, at time.Time) string {
 		at.Format(time.RFC3339), strings.Join(names, ", "))
 }
 
-func restoreFiles(ctx context.Context, v *backupstore.Vault, cluster string) error {
+func restoreFiles(ctx context.Context, v *backupstore.Repository, cluster string) error {
 	if v.Files == nil {
 		if n, _ := v.CountFiles(ctx); n > 0 { // only a hint, so a failure to list is ignored
 			v.Note("%d job files were not restored: set --files to their data store", n)
@@ -152,7 +152,7 @@ type advanceFunc = func(*fsm.Machine) (time.Time, error)
 // advances the restored state to the requested time.
 func readBackup(
 	ctx context.Context, a *cli.App, address string, p restorePoint, use func(backup.Header, io.Reader, advanceFunc) error,
-) (*backupstore.Vault, error) {
+) (*backupstore.Repository, error) {
 	v, name, err := openBackups(a, address, p.keyFile, p.files)
 	if err != nil {
 		return nil, err
