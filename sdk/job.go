@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -217,44 +216,6 @@ func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *
 		m.View = res.Msg
 	}
 	return err
-}
-
-// chunkTimeout is how long one chunk of a result is retried before the upload starts over. The
-// cluster keeps the earlier chunks for an hour.
-const chunkTimeout = 30 * time.Minute
-
-// value returns a document in its API form: inline, or uploaded as a blob if it is large. result
-// marks it as a task's result.
-func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
-	return c.valueWhile(ctx, doc, result, func() bool { return false })
-}
-
-// valueWhile is like value, but retries a chunk that has timed out while wanted returns true. To
-// start over instead would leave the earlier chunks on disks that may be nearly full.
-func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted func() bool) (*apiv1.Value, error) {
-	switch {
-	case len(doc) <= wire.MaxInline:
-		return &apiv1.Value{Inline: doc}, nil
-	case len(doc) > wire.MaxValue:
-		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), wire.MaxValue)
-	}
-	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
-		for began := time.Now(); ; {
-			err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-				req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
-				req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
-				_, err := api.PutChunk(ctx, req)
-				return err
-			})
-			if !errors.Is(err, context.DeadlineExceeded) || !wanted() || time.Since(began) > chunkTimeout {
-				return err
-			}
-		}
-	})
-	if err != nil {
-		return nil, fmt.Errorf("upload: %w", err)
-	}
-	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(doc)), Sha256: sum}}, nil
 }
 
 // read streams a stored value into w. Values are immutable, so a broken stream is restarted and the

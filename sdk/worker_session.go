@@ -14,7 +14,8 @@ import (
 )
 
 // session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
-// and the expiry of its leases. worker_link.go connects it to the leader, and worker_shutdown.go ends it.
+// and the expiry of its leases. worker_connection.go connects it to the leader, and
+// worker_shutdown.go ends it.
 type session struct {
 	worker         *Worker
 	log            *slog.Logger

@@ -1,0 +1,81 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// chunkTimeout is how long one chunk of a result is retried before the upload starts over. The
+// cluster keeps the earlier chunks for an hour.
+const chunkTimeout = 30 * time.Minute
+
+// value returns a document in its API form: inline, or uploaded as a blob if it is large. result
+// marks it as a task's result.
+func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
+	return c.valueWhile(ctx, doc, result, func() bool { return false })
+}
+
+// valueWhile is like value, but retries a chunk that has timed out while wanted returns true. To
+// start over instead would leave the earlier chunks on disks that may be nearly full.
+func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted func() bool) (*apiv1.Value, error) {
+	switch {
+	case len(doc) <= wire.MaxInline:
+		return &apiv1.Value{Inline: doc}, nil
+	case len(doc) > wire.MaxValue:
+		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), wire.MaxValue)
+	}
+	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
+		for began := time.Now(); ; {
+			err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+				req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
+				req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
+				_, err := api.PutChunk(ctx, req)
+				return err
+			})
+			if !errors.Is(err, context.DeadlineExceeded) || !wanted() || time.Since(began) > chunkTimeout {
+				return err
+			}
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("upload: %w", err)
+	}
+	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(doc)), Sha256: sum}}, nil
+}
+
+// keepUpload keeps an uploaded result until its report is acknowledged. The cluster deletes an
+// upload that no report has claimed for an hour, and an outage may last longer.
+func (s *session) keepUpload(a *attempt, result []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.runs(a) {
+		s.uploads[a.fence] = result
+	}
+}
+
+// uploadAgain replaces a report whose upload has expired. The old one stays in reports meanwhile,
+// so that the attempt counts as held.
+func (s *session) uploadAgain(old *apiv1.Report, result []byte) {
+	value, err := s.worker.client.value(s.life, result, true)
+	for errors.Is(err, context.DeadlineExceeded) && s.life.Err() == nil {
+		value, err = s.worker.client.value(s.life, result, true)
+	}
+	r := lostLease(old.Fence, old.Task)
+	if err == nil {
+		r = &apiv1.Report{Fence: old.Fence, Task: old.Task, Outcome: &apiv1.Report_Result{Result: value}}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f := fenceOf(old.Fence); s.reports[f] == old {
+		delete(s.uploads, f)
+		s.post(f, r)
+	}
+}
