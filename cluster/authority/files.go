@@ -5,12 +5,12 @@ import (
 	"crypto/ecdsa"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 func (a *Authority) writeTrusted(dir string) error {
@@ -31,18 +31,7 @@ func writeKey(path string, key *ecdsa.PrivateKey) error {
 
 // writeFile replaces a file atomically, because a running process may read it at any time.
 func writeFile(path string, content []byte, mode os.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return syncfile.Write(path, "."+filepath.Base(path)+"-*", content, mode)
 }
 
 func readKey(path string) (*ecdsa.PrivateKey, error) {

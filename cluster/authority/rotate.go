@@ -4,9 +4,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 // Step is a stage of a CA rotation.
@@ -36,7 +37,7 @@ func (a *Authority) Rotate(lives time.Duration) (Step, error) {
 		if _, err := a.Renew(lives); err != nil {
 			return 0, err
 		}
-		return Signed, errors.Join(os.Rename(next, filepath.Join(a.dir, keyFile)), a.trustEverywhere())
+		return Signed, errors.Join(syncfile.Rename(next, filepath.Join(a.dir, keyFile)), a.trustEverywhere())
 	case !errors.Is(err, fs.ErrNotExist):
 		return 0, err
 	case len(a.trusted) > 1:

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 // Key identifies a command line.
@@ -71,18 +72,7 @@ func Lock(dir string) (io.Closer, error) {
 
 // WriteFile replaces a file atomically, and syncs it.
 func WriteFile(path string, content []byte) error {
-	file, err := os.CreateTemp(filepath.Dir(path), ".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = os.Rename(file.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return nil
+	return syncfile.Write(path, ".new-*", content, 0o600)
 }
 
 // Unseen is the notice for a failed run that is resumed although nothing visible has changed.

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/sdk/api/wire/syncfile"
 )
 
 // Context holds the connection settings for one cluster.
@@ -88,19 +90,7 @@ func (f File) Write() error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	next, err := os.CreateTemp(filepath.Dir(path), ".contexts-*")
-	if err != nil {
-		return err
-	}
-	_, err = next.Write(append(content, '\n'))
-	err = errors.Join(err, next.Close())
-	if err == nil {
-		err = os.Rename(next.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(next.Name()))
-	}
-	return nil
+	return syncfile.Write(path, ".contexts-*", append(content, '\n'), 0o600)
 }
 
 // Get returns the context with the given name.
