@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/people"
@@ -349,5 +350,5 @@ func (c *Config) peer() (Peer, bool) {
 
 // The data directory contains LOCK, node.json and state/ (internal/datadir), and raft/
 // (internal/logstore).
-func (c *Config) raftDir() string  { return filepath.Join(c.DataDir, "raft") }
-func (c *Config) stateDir() string { return c.FS.PathJoin(c.DataDir, "state") }
+func (c *Config) raftDir() string  { return filepath.Join(c.DataDir, datadir.RaftSubdir) }
+func (c *Config) stateDir() string { return c.FS.PathJoin(c.DataDir, datadir.StateSubdir) }

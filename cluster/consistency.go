@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -18,7 +19,7 @@ func (n *Node) openStateDir() (*datadir.StateDir, error) {
 	}
 	index, err := storedIndex(dir, current)
 	if err != nil {
-		return nil, classifyStateError(err)
+		return nil, replica.ClassifyOpenError(err)
 	}
 	if err := n.checkConsistent(index, current.Installed); err != nil {
 		return nil, err

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 
 	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
-	"github.com/fanfold/fanfold/fsm"
 )
 
 // Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,
@@ -31,14 +29,6 @@ type ExitError = exit.Error
 
 // ErrConfig reports that a Config is invalid. Starting the node again with it does not help.
 var ErrConfig = errors.New("cluster: invalid configuration")
-
-// markedError is an error that also matches mark, without mark's text.
-type markedError struct {
-	error
-	mark error
-}
-
-func (e markedError) Unwrap() []error { return []error{e.error, e.mark} }
 
 // failStore ends the process after an error of the log store or the stable store.
 func (n *Node) failStore(operation string, err error) {
@@ -84,19 +74,6 @@ func shellWord(path string) string {
 		return path
 	}
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-}
-
-// classifyStateError marks a failure to open the state as corruption, unless the disk failed or the
-// binary is too old.
-func classifyStateError(err error) error {
-	if errors.Is(err, fsm.ErrFormat) {
-		return markedError{err, &ExitError{Code: ExitVersion, Reason: err.Error()}}
-	}
-	var disk syscall.Errno
-	if errors.As(err, &disk) && disk != syscall.ENOENT {
-		return err
-	}
-	return fmt.Errorf("%w: %w", atomicfile.ErrCorrupt, err)
 }
 
 // fail stops the process: it logs the reason and calls Config.Exit, once. No caller returns before

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/wal"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -149,7 +150,7 @@ func TestStoreErrors_HaveTheirExitCodes(t *testing.T) {
 
 func TestClassifyStateError_ANewerFormatHasItsExitCode(t *testing.T) {
 	var exit *ExitError
-	if err := classifyStateError(fmt.Errorf("open: %w", fsm.ErrFormat)); !errors.As(err, &exit) || exit.Code != ExitVersion || !errors.Is(err, fsm.ErrFormat) {
+	if err := replica.ClassifyOpenError(fmt.Errorf("open: %w", fsm.ErrFormat)); !errors.As(err, &exit) || exit.Code != ExitVersion || !errors.Is(err, fsm.ErrFormat) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
@@ -25,7 +26,7 @@ func (c *Config) lockDataDir() (lock io.Closer, err error) {
 		lock, err = datadir.Lock(c.FS, c.DataDir)
 	}
 	if _, foreign := errors.AsType[*datadir.ForeignError](err); foreign {
-		return nil, markedError{err, ErrMisfit}
+		return nil, exit.Mark(err, ErrMisfit)
 	}
 	return lock, err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 )
 
 func (n *Node) openIdentity() (known bool, err error) {
@@ -11,7 +12,7 @@ func (n *Node) openIdentity() (known bool, err error) {
 	if known && n.identity.Node != n.cfg.NodeID {
 		err := fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
 			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
-		return known, markedError{err, ErrMisfit}
+		return known, exit.Mark(err, ErrMisfit)
 	}
 	if known && n.identity.Removed && n.identity.RemovedBy != "" { // otherwise, see recheckRemoval
 		return known, n.removedError()

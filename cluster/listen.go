@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -108,7 +109,7 @@ func advertised(address string, listening net.Addr) (string, error) {
 	}
 	if tcp, ok := listening.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
 		err := fmt.Errorf("the listener on %s accepts on all interfaces; set an address to advertise to other nodes", listening)
-		return "", markedError{err, ErrConfig}
+		return "", exit.Mark(err, ErrConfig)
 	}
 	return listening.String(), nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/problems"
@@ -121,7 +122,7 @@ type timedHost struct {
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		return nil, markedError{err, ErrConfig}
+		return nil, exit.Mark(err, ErrConfig)
 	}
 	n := &Node{
 		cfg:            cfg,
@@ -276,7 +277,7 @@ func (n *Node) openState() error {
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(started) }, Background: func(read func()) { go read() },
 	}
 	if n.replica, err = replica.Open(dir, options, n.logger, n.watch, n.fail); err != nil {
-		return classifyStateError(err)
+		return replica.ClassifyOpenError(err)
 	}
 	n.replica.AfterApply = func() {
 		n.learnClusterID()

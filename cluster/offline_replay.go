@@ -87,7 +87,7 @@ func (e LogRecord) Apply(m *fsm.Machine) (*fsm.Result, error) {
 // WalkLog calls visit for every entry in the log of a stopped node, in order, until it returns an
 // error. Entries at the end may never have been committed. Nothing is changed.
 func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) error {
-	path := filepath.Join(dataDir, "raft")
+	path := filepath.Join(dataDir, datadir.RaftSubdir)
 	if _, err := os.Stat(filepath.Join(path, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}

@@ -24,8 +24,7 @@ var (
 // timer is set to the name in the node's exit message, the effects of that timer. It must be run on
 // every node that has the entry before any of them is restarted. It is idempotent.
 func SkipEntry(dataDir string, index uint64, timer string) (err error) {
-	cfg := Config{DataDir: dataDir, FS: vfs.Default}
-	raftDir := cfg.raftDir()
+	raftDir := filepath.Join(dataDir, datadir.RaftSubdir)
 	if _, err := os.Stat(filepath.Join(raftDir, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
@@ -34,7 +33,7 @@ func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := checkNotApplied(cfg.stateDir(), index); err != nil {
+	if err := checkNotApplied(filepath.Join(dataDir, datadir.StateSubdir), index); err != nil {
 		return err
 	}
 	store, err := logstore.OpenReadOnly(raftDir)

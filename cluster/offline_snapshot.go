@@ -16,7 +16,9 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -30,7 +32,7 @@ var ErrIncomplete = errors.New("the node's data is incomplete")
 //
 // It ignores damage to anything that it does not need. If entries after the state are lost, it
 // writes what precedes them, and returns that position and ErrIncomplete. If no state can be read
-// or rebuilt, it returns an ExitError with ExitCorruption.
+// or rebuilt, it returns an exit.Error with exit.Corruption.
 func SnapshotOfDisk(
 	ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer,
 ) (fsm.Witness, error) {
@@ -42,7 +44,7 @@ func SnapshotOfDisk(
 		return fsm.Witness{}, err
 	}
 	defer lock.Close()
-	node := stoppedNode{cfg: Config{DataDir: dataDir, FS: vfs.Default, Logger: logger}, scratch: scratch}
+	node := stoppedNode{dataDir: dataDir, logger: logger, scratch: scratch}
 	states, err := node.inspect()
 	if err != nil {
 		return fsm.Witness{}, err
@@ -57,7 +59,7 @@ func SnapshotOfDisk(
 	}
 	reason := fmt.Sprintf("the state in %s is damaged, and the log cannot rebuild it: %v; keep the directory, and "+
 		"use another node's disk or restore an earlier backup", dataDir, damage)
-	return fsm.Witness{}, markedError{errors.New(reason), &ExitError{Code: ExitCorruption, Reason: reason}}
+	return fsm.Witness{}, exit.Mark(errors.New(reason), &exit.Error{Code: exit.Corruption, Reason: reason})
 }
 
 // errUnusableState marks a state of which nothing was written, so that another one can be tried.
@@ -65,7 +67,8 @@ var errUnusableState = errors.New("the state is unusable")
 
 // stoppedNode is a locked data directory, any file of which may be damaged or missing.
 type stoppedNode struct {
-	cfg     Config
+	dataDir string
+	logger  *slog.Logger
 	scratch string
 
 	states    datadir.StateDir
@@ -73,23 +76,25 @@ type stoppedNode struct {
 	installed uint64 // from CURRENT; 0 if unknown
 }
 
+func (s *stoppedNode) raftDir() string { return filepath.Join(s.dataDir, datadir.RaftSubdir) }
+
 // inspect returns the states to which the log might apply, best first. The last is the empty state,
 // with number 0, which is enough for a log that was never compacted.
 func (s *stoppedNode) inspect() ([]datadir.Current, error) {
-	who, known, err := datadir.ReadIdentity(vfs.Default, s.cfg.DataDir)
+	who, known, err := datadir.ReadIdentity(vfs.Default, s.dataDir)
 	if err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
 		return nil, err
 	}
 	s.cluster = who.Cluster
-	s.states = datadir.StateDir{FS: vfs.Default, Path: s.cfg.stateDir()}
+	s.states = datadir.StateDir{FS: vfs.Default, Path: filepath.Join(s.dataDir, datadir.StateSubdir)}
 	current, err := s.states.Current()
 	if err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
 		return nil, err
 	}
 	s.installed = current.Installed
-	_, err = os.Stat(filepath.Join(s.cfg.raftDir(), logstore.StableFile))
+	_, err = os.Stat(filepath.Join(s.raftDir(), logstore.StableFile))
 	if err != nil && !known && current.Number == 0 {
-		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", s.cfg.DataDir, datadir.IdentityFile)
+		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", s.dataDir, datadir.IdentityFile)
 	}
 	var states []datadir.Current
 	if current.Number != 0 {
@@ -115,8 +120,8 @@ func (s *stoppedNode) snapshot(ctx context.Context, state datadir.Current, to io
 	defer fail(nil)
 	machine, err := s.openCopy(state, copied, func(_ int, reason string) { fail(errors.New(reason)) })
 	if err != nil {
-		if err = classifyStateError(err); errors.Is(err, atomicfile.ErrCorrupt) {
-			return w, markedError{err, errUnusableState}
+		if err = replica.ClassifyOpenError(err); errors.Is(err, atomicfile.ErrCorrupt) {
+			return w, exit.Mark(err, errUnusableState)
 		}
 		return w, err
 	}
@@ -125,10 +130,10 @@ func (s *stoppedNode) snapshot(ctx context.Context, state datadir.Current, to io
 	switch {
 	case err != nil:
 		return w, cmp.Or(context.Cause(ctx), err)
-	case errors.Is(lost, os.ErrPermission), errors.As(lost, new(*ExitError)):
+	case errors.Is(lost, os.ErrPermission), errors.As(lost, new(*exit.Error)):
 		return w, lost // another user or a newer binary can read it
 	case lost != nil && machine.ClusterID() == "":
-		return w, markedError{lost, errUnusableState}
+		return w, exit.Mark(lost, errUnusableState)
 	}
 	if w, err = machine.WriteSnapshot(to); err != nil || lost == nil {
 		return w, err
@@ -144,7 +149,7 @@ func (s *stoppedNode) openCopy(state datadir.Current, dir string, onFatal func(i
 			return nil, err
 		}
 	}
-	machine, err := fsm.Open(s.states.StoreFS(), dir, fsm.Options{Logger: s.cfg.Logger, OnFatal: onFatal})
+	machine, err := fsm.Open(s.states.StoreFS(), dir, fsm.Options{Logger: s.logger, OnFatal: onFatal})
 	if err != nil {
 		return nil, err
 	}
@@ -163,12 +168,12 @@ func (s *stoppedNode) openCopy(state datadir.Current, dir string, onFatal func(i
 // applyLog applies the entries that follow the machine's state. lost says why it could not reach
 // the end of what the node had stored.
 func (s *stoppedNode) applyLog(ctx context.Context, machine *fsm.Machine) (lost, err error) {
-	overrides, lost := datadir.ReadOverrides(vfs.Default, s.cfg.DataDir)
+	overrides, lost := datadir.ReadOverrides(vfs.Default, s.dataDir)
 	if lost != nil {
 		return lost, nil
 	}
 	applied, term := machine.Applied()
-	store, damage := logstore.Salvage(s.cfg.raftDir(), applied)
+	store, damage := logstore.Salvage(s.raftDir(), applied)
 	if store == nil {
 		return damage, nil
 	}
@@ -212,7 +217,7 @@ func (s *stoppedNode) lastToApply(log raft.LogStore, applied, term uint64) (last
 		return 0, errors.New("the log is missing, or lacks the state's last entry")
 	}
 	// No entry has followed the installed snapshot, unless the log was lost with the votes.
-	if voted, err := logstore.HasVotes(s.cfg.raftDir()); !voted {
+	if voted, err := logstore.HasVotes(s.raftDir()); !voted {
 		return 0, cmp.Or(err, errors.New("the log and the votes are missing"))
 	}
 	return 0, nil

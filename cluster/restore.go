@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -26,20 +25,16 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Refound restores a backup: it creates the data directories of a new cluster from a snapshot.
-type Refound struct {
-	NodeID  string // as Config.NodeID
-	DataDir string // must be empty or not exist
-	// RaftAddress and APIAddress are the node's advertised addresses, with the defaults of Config.
-	// A node that is started with other addresses updates them itself.
-	RaftAddress, APIAddress string
-	OpenLogs                func(dir string) (LogStores, error) // default: WALLogs
-	Logger                  *slog.Logger
-	// Peers lists all members, instead of NodeID and the addresses. Each gets a subdirectory of
-	// DataDir named after its ID.
-	Peers []Peer
-	// Advance may apply entries that follow the snapshot, and returns the point in time that the
-	// state then represents. By default nothing is applied, and the time is unknown.
+// Restore creates the data directories of a new cluster from a snapshot. cluster.Refound supplies
+// the defaults, and validates the members.
+type Restore struct {
+	DataDir  string        // must be empty or not exist
+	Members  []raft.Server // at least one
+	Subdirs  bool          // each member gets a subdirectory named after its ID; required for several
+	OpenLogs func(dir string) (logstore.Stores, error)
+	Logger   *slog.Logger
+	// Advance, if set, may apply entries that follow the snapshot. It returns the point in time that
+	// the state then represents.
 	Advance func(*fsm.Machine) (time.Time, error)
 }
 
@@ -70,50 +65,39 @@ func gapSince(at time.Time) uint64 {
 	return fenceGap + gapPerMS*uint64(min(max(time.Since(at), 0), gapAgeMax).Milliseconds())
 }
 
-// Run creates the members' data directories from a snapshot. The cluster gets a new ID, so that
-// surviving members of the old one cannot mix with it. On error it removes what it created.
-func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
-	if f.OpenLogs == nil {
-		f.OpenLogs = WALLogs
+func (r Restore) dirOf(member raft.Server) string {
+	if r.Subdirs {
+		return filepath.Join(r.DataDir, string(member.ID))
 	}
-	f.Logger = cmp.Or(f.Logger, slog.Default())
-	dirOf := func(p Peer) string { return filepath.Join(f.DataDir, p.ID) }
-	if len(f.Peers) == 0 {
-		f.Peers = []Peer{{f.NodeID, cmp.Or(f.RaftAddress, DefaultRaftAddress), cmp.Or(f.APIAddress, DefaultAPIAddress)}}
-		dirOf = func(Peer) string { return f.DataDir }
-	}
-	for _, p := range f.Peers {
-		if !nodeIDPattern.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
-			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
-		}
-	}
-	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {
-		return done, err
-	}
-	if names, err := os.ReadDir(filepath.Clean(f.DataDir)); len(names) > 0 {
-		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", f.DataDir)
+	return r.DataDir
+}
+
+// Run creates the members' data directories. On error it removes what it created.
+func (r Restore) Run(snapshot io.Reader) (done Refounded, err error) {
+	if names, err := os.ReadDir(filepath.Clean(r.DataDir)); len(names) > 0 {
+		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", r.DataDir)
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return done, err
 	}
-	lock, err := datadir.Lock(vfs.Default, dirOf(f.Peers[0]))
+	lock, err := datadir.Lock(vfs.Default, r.dirOf(r.Members[0]))
 	if err != nil {
 		return done, err
 	}
 	defer func() {
 		err = errors.Join(err, lock.Close())
 		if err != nil {
-			for _, p := range f.Peers {
-				err = errors.Join(err, removeMember(dirOf(p)))
-				if dirOf(p) != f.DataDir {
-					_ = os.Remove(dirOf(p)) // fails if it has other files
+			for _, p := range r.Members {
+				err = errors.Join(err, removeMember(r.dirOf(p)))
+				if r.dirOf(p) != r.DataDir {
+					_ = os.Remove(r.dirOf(p)) // fails if it has other files
 				}
 			}
 		}
 	}()
 	var first string // path of the first member's state
 	var at fsm.Witness
-	for _, p := range f.Peers {
-		dir, err := datadir.OpenStateDir(vfs.Default, filepath.Join(dirOf(p), "state"))
+	for _, p := range r.Members {
+		dir, err := datadir.OpenStateDir(vfs.Default, filepath.Join(r.dirOf(p), datadir.StateSubdir))
 		if err != nil {
 			return done, err
 		}
@@ -123,7 +107,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 		}
 		if path := dir.Join(current.Name()); first == "" {
 			first = path
-			done, at, err = f.buildState(path, snapshot)
+			done, at, err = r.buildState(path, snapshot)
 		} else {
 			err = cloneState(first, path)
 		}
@@ -131,7 +115,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 			err = dir.SetCurrent(datadir.Current{Number: current.Number, Installed: at.Index})
 		}
 		if err == nil {
-			err = f.writeMember(dirOf(p), at.Term, datadir.Identity{Node: p.ID, Cluster: done.Cluster})
+			err = r.writeMember(r.dirOf(p), at.Term, datadir.Identity{Node: string(p.ID), Cluster: done.Cluster})
 		}
 		if err != nil {
 			return done, err
@@ -144,7 +128,10 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 // files may have been put there meanwhile.
 func removeMember(dir string) (err error) {
 	identity := datadir.IdentityFile
-	for _, name := range []string{identity, identity + atomicfile.TemporarySuffix, "raft", "state", datadir.LockFile} {
+	created := []string{
+		identity, identity + atomicfile.TemporarySuffix, datadir.RaftSubdir, datadir.StateSubdir, datadir.LockFile,
+	}
+	for _, name := range created {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
 	}
 	return err
@@ -152,14 +139,14 @@ func removeMember(dir string) (err error) {
 
 // buildState builds the state that all members start with. w is the position at which their logs
 // begin.
-func (f Refound) buildState(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
-	options := fsm.Options{Logger: f.Logger, Background: func(hash func()) { go hash() }}
+func (r Restore) buildState(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
+	options := fsm.Options{Logger: r.Logger, Background: func(hash func()) { go hash() }}
 	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {
 		return done, w, err
 	}
-	if f.Advance != nil {
-		done.At, err = f.Advance(machine)
+	if r.Advance != nil {
+		done.At, err = r.Advance(machine)
 	}
 	if err == nil {
 		w, err = machine.Flush()
@@ -176,12 +163,7 @@ func (f Refound) buildState(path string, snapshot io.Reader) (done Refounded, w 
 	if machine, err = fsm.Open(vfs.Default, path, options); err != nil {
 		return done, w, err
 	}
-	var members raft.Configuration
-	for _, p := range f.Peers {
-		members.Servers = append(members.Servers, raft.Server{
-			Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress),
-		})
-	}
+	members := raft.Configuration{Servers: r.Members}
 	begin, term := w.Index+gap, w.Term+1
 	if err = machine.SetConfiguration(begin, term, raft.EncodeConfiguration(members)); err == nil {
 		w, err = machine.Flush()
@@ -209,8 +191,8 @@ func cloneState(from, to string) error {
 }
 
 // writeMember writes a member's term and identity.
-func (f Refound) writeMember(dir string, term uint64, who datadir.Identity) error {
-	logs, err := f.OpenLogs(filepath.Join(dir, "raft"))
+func (r Restore) writeMember(dir string, term uint64, who datadir.Identity) error {
+	logs, err := r.OpenLogs(filepath.Join(dir, datadir.RaftSubdir))
 	if err != nil {
 		return err
 	}

@@ -132,3 +132,9 @@ func (d *StateDir) PrepareCurrent(to Current) error {
 func (d *StateDir) CommitCurrent() error {
 	return atomicfile.CommitTemporary(d.FS, d.Path, CurrentFile)
 }
+
+// Subdirectories of a data directory.
+const (
+	RaftSubdir  = "raft"  // the log and the votes
+	StateSubdir = "state" // see StateDir
+)

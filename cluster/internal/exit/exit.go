@@ -24,3 +24,14 @@ type Error struct {
 func (e *Error) Error() string {
 	return fmt.Sprintf("cluster: the node stopped with code %d: %s", e.Code, e.Reason)
 }
+
+// Mark returns an error with the text of err that also matches mark, which decides the exit code or
+// another reaction of the caller.
+func Mark(err, mark error) error { return markedError{err, mark} }
+
+type markedError struct {
+	error
+	mark error
+}
+
+func (e markedError) Unwrap() []error { return []error{e.error, e.mark} }

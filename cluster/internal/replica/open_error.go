@@ -1,0 +1,24 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// ClassifyOpenError marks a failure to open the state as corruption, unless the disk failed or the
+// binary is too old.
+func ClassifyOpenError(err error) error {
+	if errors.Is(err, fsm.ErrFormat) {
+		return exit.Mark(err, &exit.Error{Code: exit.Version, Reason: err.Error()})
+	}
+	var disk syscall.Errno
+	if errors.As(err, &disk) && disk != syscall.ENOENT {
+		return err
+	}
+	return fmt.Errorf("%w: %w", atomicfile.ErrCorrupt, err)
+}
