@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/atomicfile"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/offline"
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
@@ -63,7 +64,7 @@ func FuzzReadAmendments(f *testing.F) {
 	var want *datadir.Overrides
 	fuzzFile(f, datadir.OverridesFile, func(fs vfs.FS) (err error) {
 		store := raft.NewInmemStore()
-		if err := errors.Join(store.StoreLog(&raft.Log{Index: 7, Term: 2, Data: []byte{2, 8, 1}}), overrideEntry(fs, "/", store, 7, "")); err != nil {
+		if err := errors.Join(store.StoreLog(&raft.Log{Index: 7, Term: 2, Data: []byte{2, 8, 1}}), offline.OverrideEntry(fs, "/", store, 7, "")); err != nil {
 			return err
 		}
 		want, err = datadir.ReadOverrides(fs, "/")

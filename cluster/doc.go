@@ -14,8 +14,7 @@
 //	member*.go            adding, removing and joining; members' addresses and certificates
 //	state_*.go            comparison of the replicas' state hashes and internal errors
 //	disk_space.go         backpressure when disks fill up
-//	restore.go            a new cluster from a backup
-//	offline_*.go          tools for the data directory of a stopped node
+//	offline.go            entry points of the tools for stopped nodes, including restore
 //
 // Subdirectories:
 //
@@ -35,12 +34,12 @@
 //	webhook               the former path of sdk/webhook (deprecated)
 //	zones                 the rules of time zones
 //
+//	internal/atomicfile   file writes that survive a power failure
 //	internal/bulk         selection of the jobs of bulk operations
 //	internal/capacity     shares of file descriptors and memory
 //	internal/datadir      the files of the data directory
 //	internal/delivery     outgoing webhooks
 //	internal/diskguard    detection of stalled and full disks
-//	internal/atomicfile      file writes that survive a power failure
 //	internal/exit         a node's exit codes
 //	internal/history      30 days of throughput, failures and latency
 //	internal/httpapi      the plain HTTP API under /v1/
@@ -48,7 +47,8 @@
 //	internal/jobindex     in-memory indexes for listing, counting and searching jobs
 //	internal/jobtrace     the additional reads of the dashboard's job page
 //	internal/logstore     Raft's log and stable stores, with checksums
-//	internal/operatortest     a test workload that acts as a cluster's operator
+//	internal/offline      tools for the data directory of a stopped node
+//	internal/operatortest a test workload that acts as a cluster's operator
 //	internal/problems     what needs attention in a namespace
 //	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
 //	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot

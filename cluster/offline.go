@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +12,56 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/offline"
 	"github.com/fanfold/fanfold/fsm"
 )
+
+// The entry points of internal/offline, which documents the details.
+
+type (
+	// Replay is the result of ReplayLog.
+	Replay = offline.Replay
+	// LogRecord is an entry of a node's log.
+	LogRecord = offline.LogRecord
+	// Refounded is the result of a restore.
+	Refounded = offline.Restored
+)
+
+// Errors of SkipEntry.
+var (
+	ErrNoEntry      = offline.ErrNoEntry
+	ErrEntryApplied = offline.ErrEntryApplied
+)
+
+// ErrIncomplete reports that SnapshotOfDisk has written a valid snapshot, but could not apply the
+// whole log to it.
+var ErrIncomplete = offline.ErrIncomplete
+
+// ReplayLog replays the log of a stopped node, which must start at index 1, into an empty state in
+// memory. It reports the state hash at every HashState command.
+func ReplayLog(ctx context.Context, dataDir string, logger *slog.Logger) (*Replay, error) {
+	return offline.ReplayLog(ctx, dataDir, logger)
+}
+
+// WalkLog calls visit for every entry in the log of a stopped node, in order, until it returns an
+// error. Entries at the end may never have been committed.
+func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) error {
+	return offline.WalkLog(ctx, dataDir, visit)
+}
+
+// SkipEntry makes a stopped node skip the commands of a log entry or, if timer is set, that timer.
+// It must be run on every node that has the entry before any of them is restarted.
+func SkipEntry(dataDir string, index uint64, timer string) error {
+	return offline.SkipEntry(dataDir, index, timer)
+}
+
+// SnapshotOfDisk writes a snapshot of a stopped node's state with its whole log applied. It works
+// on a copy in scratch. Damage may cause ErrIncomplete, or an ExitError with ExitCorruption.
+func SnapshotOfDisk(
+	ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer,
+) (fsm.Witness, error) {
+	return offline.SnapshotOfDisk(ctx, dataDir, scratch, logger, to)
+}
 
 // Refound restores a backup: it creates the data directories of a new cluster from a snapshot.
 type Refound struct {
@@ -38,7 +87,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 		f.OpenLogs = WALLogs
 	}
 	f.Logger = cmp.Or(f.Logger, slog.Default())
-	restore := Restore{DataDir: f.DataDir, Subdirs: len(f.Peers) > 0, Logger: f.Logger, Advance: f.Advance}
+	restore := offline.Restore{DataDir: f.DataDir, Subdirs: len(f.Peers) > 0, Logger: f.Logger, Advance: f.Advance}
 	restore.OpenLogs = func(dir string) (logstore.Stores, error) {
 		stores, err := f.OpenLogs(dir)
 		return logstore.Stores(stores), err

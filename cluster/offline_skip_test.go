@@ -13,6 +13,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/offline"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -91,7 +92,7 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 
 				at, _ := strconv.ParseUint(way[2], 10, 64)
 				for _, id := range rest {
-					if err := overrideEntry(w.nodes[id].disk, way[1], w.nodes[id].log, at, way[3]); err != nil {
+					if err := offline.OverrideEntry(w.nodes[id].disk, way[1], w.nodes[id].log, at, way[3]); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -1,4 +1,4 @@
-package cluster
+package offline
 
 import (
 	"bytes"
@@ -38,8 +38,8 @@ type Restore struct {
 	Advance func(*fsm.Machine) (time.Time, error)
 }
 
-// Refounded is the result of a restore.
-type Refounded struct {
+// Restored is the result of a restore.
+type Restored struct {
 	Before  string    `json:"before"`      // ID of the cluster that was backed up
 	Cluster string    `json:"cluster"`     // ID of the new cluster
 	Until   uint64    `json:"until"`       // last index of the old log that the state contains
@@ -73,7 +73,7 @@ func (r Restore) dirOf(member raft.Server) string {
 }
 
 // Run creates the members' data directories. On error it removes what it created.
-func (r Restore) Run(snapshot io.Reader) (done Refounded, err error) {
+func (r Restore) Run(snapshot io.Reader) (done Restored, err error) {
 	if names, err := os.ReadDir(filepath.Clean(r.DataDir)); len(names) > 0 {
 		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", r.DataDir)
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -139,7 +139,7 @@ func removeMember(dir string) (err error) {
 
 // buildState builds the state that all members start with. w is the position at which their logs
 // begin.
-func (r Restore) buildState(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
+func (r Restore) buildState(path string, snapshot io.Reader) (done Restored, w fsm.Witness, err error) {
 	options := fsm.Options{Logger: r.Logger, Background: func(hash func()) { go hash() }}
 	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {

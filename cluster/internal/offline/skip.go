@@ -1,4 +1,4 @@
-package cluster
+package offline
 
 import (
 	"errors"
@@ -41,10 +41,11 @@ func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	return overrideEntry(vfs.Default, dataDir, &logstore.ChecksumLog{LogStore: store}, index, timer)
+	return OverrideEntry(vfs.Default, dataDir, &logstore.ChecksumLog{LogStore: store}, index, timer)
 }
 
-func overrideEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer string) error {
+// OverrideEntry is SkipEntry for an open log. It does not check the node's state.
+func OverrideEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer string) error {
 	all, err := datadir.ReadOverrides(fs, dir)
 	if err != nil {
 		return err
