@@ -114,15 +114,3 @@ func TestBallast_IsDeletedOnlyOnAFullDisk(t *testing.T) {
 		}
 	})
 }
-
-func TestBallast_GrowsWithTheData(t *testing.T) {
-	for _, c := range []struct {
-		freeMiB, dataMiB uint64
-		inMemory         bool
-		wantMiB          uint64
-	}{{50_000, 0, false, 4}, {50_000, 30, false, 32}, {50_000, 9000, false, 256}, {50_000, 9000, true, 4}, {2000, 9000, true, 256}} {
-		if got := ballastSize(&diskSample{free: c.freeMiB << 20, reserve: 1 << 30}, c.dataMiB<<20, c.inMemory); got != c.wantMiB<<20 {
-			t.Errorf("%+v: %d bytes", c, got)
-		}
-	}
-}

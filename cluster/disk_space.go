@@ -2,18 +2,13 @@ package cluster
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -40,10 +35,10 @@ const (
 	lastLevel diskLevel = 1
 )
 
-// reclaimTime is how long a node may take to return the space of deleted jobs. Each node does so at
+// ReclaimTime is how long a node may take to return the space of deleted jobs. Each node does so at
 // its own pace, and the slowest must not be overrun when the others have room again. So for this
 // long after a majority was below its reserve, the lower levels apply to every voter.
-const reclaimTime = 2 * time.Minute
+const ReclaimTime = 2 * time.Minute
 
 // intakeLimits says when each diskLevel is reached.
 type intakeLimits struct {
@@ -51,62 +46,51 @@ type intakeLimits struct {
 	lowAt time.Time                     // when a majority was last below its reserve
 }
 
-func (n *Node) updateIntakeLimits(servers []raft.Server) {
+func (m *Monitor) updateIntakeLimits(servers []raft.Server) {
 	var limits intakeLimits
-	if old := n.intakeLimits.Load(); old != nil {
+	if old := m.intakeLimits.Load(); old != nil {
 		limits.lowAt = old.lowAt
 	}
-	limits.at[intakeLevel] = n.intakeLimitOf(servers, intakeLevel, false)
-	if l := limits.at[intakeLevel]; l != nil && l.written <= n.written() {
+	limits.at[intakeLevel] = m.intakeLimitOf(servers, intakeLevel, false)
+	if l := limits.at[intakeLevel]; l != nil && l.written <= m.host.Written() {
 		limits.lowAt = time.Now()
 	}
 	for level := lastLevel; level < intakeLevel; level++ {
-		limits.at[level] = n.intakeLimitOf(servers, level, time.Since(limits.lowAt) < reclaimTime)
+		limits.at[level] = m.intakeLimitOf(servers, level, time.Since(limits.lowAt) < ReclaimTime)
 	}
-	n.intakeLimits.Store(&limits)
+	m.intakeLimits.Store(&limits)
 }
 
 // intakeRetryMS is the retry delay suggested to clients. It is long because freeing space takes an
 // operator.
 const intakeRetryMS = 2000
 
-// checkIntake measures this node's disk, and decides how much room a majority has. It runs once a
-// second.
-func (n *Node) checkIntake() {
-	if n.watch.Stalled() != "" {
+// Check measures this node's disk, and decides how much room a majority has. The node calls it once
+// a second, as it polls its peers.
+func (m *Monitor) Check() {
+	if m.host.Stalled() {
 		return // querying a stalled disk would hang too
 	}
-	n.measureDisk()
+	m.measureDisk()
 	var refusal *fsm.Refusal
-	if i := n.instance.Load(); i != nil {
-		servers, _ := i.members()
-		refusal = n.intakeRefusal(servers)
-		n.updateIntakeLimits(servers)
-		refusal = cmp.Or(refusal, n.refusalWhilePaused())
-		n.noteDiskChanged()
+	if servers, running := m.host.Servers(); running {
+		refusal = m.intakeRefusal(servers)
+		m.updateIntakeLimits(servers)
+		refusal = cmp.Or(refusal, m.refusalWhilePaused())
+		m.noteDiskChanged()
 	}
-	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
+	if before := m.intake.Swap(refusal); (before == nil) != (refusal == nil) {
 		if refusal != nil {
-			n.logger.Warn(refusal.Message)
+			m.cfg.Logger.Warn(refusal.Message)
 		} else {
-			n.logger.Info("a majority of the nodes have disk space again; accepting new jobs")
+			m.cfg.Logger.Info("a majority of the nodes have disk space again; accepting new jobs")
 		}
 	}
 }
 
-func (n *Node) measureDisk() {
-	var sample *diskSample
-	written := n.written()
-	if disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir); err == nil {
-		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), written: written}
-	}
-	n.disk.Store(sample)
-	n.diskLow.Store(sample != nil && sample.free < sample.reserve)
-}
-
 // intakeRefusal returns the reason to reject new jobs, or nil. Unreachable voters do not count as
 // having room, because the quorum depends on the others.
-func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
+func (m *Monitor) intakeRefusal(servers []raft.Server) *fsm.Refusal {
 	var full []string
 	voters, withRoom := 0, 0
 	for _, s := range servers {
@@ -114,11 +98,11 @@ func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
 			continue
 		}
 		voters++
-		low, fresh := n.diskLow.Load(), true
-		if id := string(s.ID); id != n.cfg.NodeID {
-			var peer peerStatus
-			peer, fresh = n.peers.get(id)
-			low = peer.diskLow
+		low, fresh := m.Low(), true
+		if id := string(s.ID); id != m.cfg.NodeID {
+			var peer Report
+			peer, fresh = m.host.PeerDisk(id)
+			low = peer.Low
 		}
 		switch {
 		case fresh && low:
@@ -144,11 +128,11 @@ func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
 			"holds the space, such as stuck compensations, which retention keeps"}
 }
 
-// rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
-func (n *Node) rejectNewJobs() *fsm.Refusal {
-	r := cmp.Or(n.intake.Load(), n.refusalAt(intakeLevel), n.refusalWhilePaused())
+// RejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
+func (m *Monitor) RejectNewJobs() *fsm.Refusal {
+	r := cmp.Or(m.intake.Load(), m.refusalAt(intakeLevel), m.refusalWhilePaused())
 	if r != nil {
-		n.rejected.Add(1)
+		m.rejected.Add(1)
 	}
 	return r
 }
@@ -159,13 +143,13 @@ func (n *Node) rejectNewJobs() *fsm.Refusal {
 
 // refusalAt returns a rejection if a majority may have less free space than level once the queued
 // commands are written, or nil.
-func (n *Node) refusalAt(level diskLevel) *fsm.Refusal {
-	limits := n.intakeLimits.Load()
+func (m *Monitor) refusalAt(level diskLevel) *fsm.Refusal {
+	limits := m.intakeLimits.Load()
 	if limits == nil || limits.at[level] == nil {
 		return nil
 	}
-	written := n.written()
-	if e, leads := n.Leading(); leads {
+	written := m.host.Written()
+	if e, leads := m.host.Leading(); leads {
 		written += 2 * uint64(e.QueuedBytes()) // once in the log and once in the state
 	}
 	if written < limits.at[level].written {
@@ -174,37 +158,16 @@ func (n *Node) refusalAt(level diskLevel) *fsm.Refusal {
 	return limits.at[level].refusal
 }
 
-// reserveOf is the free space below which a node has no room for new jobs. It is for the log, the
-// memtables, compactions and the results of running jobs, so a small disk needs a larger share.
-func reserveOf(disk vfs.DiskUsage) uint64 {
-	return max(min(1<<30, disk.TotalBytes/10), min(512<<20, disk.TotalBytes/4))
-}
-
-// diskSample is one measurement of a node's disk.
-type diskSample struct {
-	free, reserve uint64
-	written       uint64 // Node.written at that time
-}
-
 // fullAt is the count of written bytes from which the disk may have less free space than level.
-func (d *diskSample) fullAt(level diskLevel) uint64 {
+func (d *Sample) fullAt(level diskLevel) uint64 {
 	if d == nil {
 		return math.MaxUint64
 	}
-	needed := d.reserve * uint64(level) / uint64(intakeLevel)
-	if d.free <= needed {
+	needed := d.Reserve * uint64(level) / uint64(intakeLevel)
+	if d.Free <= needed {
 		return 0
 	}
-	return d.written + d.free - needed
-}
-
-// written counts the bytes that this node has added to its log and to its state. The log alone
-// would not do: it is compressed, and a small entry may create many jobs.
-func (n *Node) written() uint64 {
-	if n.instance.Load() == nil { // the counter is created with the first instance
-		return 0
-	}
-	return n.logs.Size.Appended() + n.replica.Machine().CommittedBytes()
+	return d.Written + d.Free - needed
 }
 
 // intakeLimit is the count of written bytes from which a diskLevel counts as reached.
@@ -215,7 +178,7 @@ type intakeLimit struct {
 
 // intakeLimitOf finds the point at which fewer than a majority of the voters are sure to have room.
 // With every set, it is the point at which any responding voter may have none.
-func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel, every bool) *intakeLimit {
+func (m *Monitor) intakeLimitOf(servers []raft.Server, level diskLevel, every bool) *intakeLimit {
 	type voter struct {
 		id     string
 		fullAt uint64
@@ -227,10 +190,10 @@ func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel, every bool)
 			continue
 		}
 		voters++
-		if id := string(s.ID); id == n.cfg.NodeID {
-			responding = append(responding, voter{id, n.disk.Load().fullAt(level)})
-		} else if peer, fresh := n.peers.get(id); fresh {
-			responding = append(responding, voter{id, peer.disk.fullAt(level)})
+		if id := string(s.ID); id == m.cfg.NodeID {
+			responding = append(responding, voter{id, m.disk.Load().fullAt(level)})
+		} else if peer, fresh := m.host.PeerDisk(id); fresh {
+			responding = append(responding, voter{id, peer.Sample.fullAt(level)})
 		}
 	}
 	if len(responding) == 0 {
@@ -247,61 +210,4 @@ func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel, every bool)
 	}
 	slices.Sort(ids)
 	return &intakeLimit{written: losing[0].fullAt, refusal: lowOnSpace(level, ids)}
-}
-
-// diskStatus reports the last measurement, less what may have been written since.
-func (n *Node) diskStatus() api.DiskStatus {
-	s := api.DiskStatus{Rejected: n.rejected.Load(), PausedMS: n.replica.Machine().DiskPausedMS()}
-	s.StateBytes, s.KeptBytes = n.replica.Machine().Usage()
-	if r := n.intake.Load(); r != nil {
-		s.Rejecting = r.Message
-	}
-	if d := n.disk.Load(); d != nil {
-		since := max(n.written(), d.written) - d.written
-		s.FreeBytes, s.ReservedBytes = d.free-min(since, d.free), d.reserve
-	}
-	return s
-}
-
-// DiskFree returns the free bytes on the data directory's disk, if known.
-func (n *Node) DiskFree() (free uint64, known bool) {
-	if n.watch.Stalled() != "" {
-		return 0, false // querying a stalled disk would hang too
-	}
-	disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir)
-	return disk.AvailBytes, err == nil
-}
-
-const (
-	reclaimInterval = 5 * time.Second
-	// reclaimWarnInterval limits the warnings of a node that stays too full to compact.
-	reclaimWarnInterval = time.Minute
-)
-
-// reclaimSpace returns the disk space of deleted jobs, until ctx is done. Each node does so by
-// itself.
-func (n *Node) reclaimSpace(ctx context.Context) error {
-	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
-		return nil
-	}
-	ticker := time.NewTicker(reclaimInterval)
-	defer ticker.Stop()
-	var warned time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
-		free, urgent := uint64(math.MaxUint64), false
-		if d := n.disk.Load(); d != nil {
-			// Become urgent at twice the reserve, before submissions are rejected.
-			free, urgent = d.free, d.free < 2*d.reserve
-		}
-		err := n.replica.Machine().Reclaim(ctx, free, urgent)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, pebble.ErrClosed) && time.Since(warned) > reclaimWarnInterval {
-			warned = time.Now()
-			n.logger.Warn("cannot reclaim all disk space of deleted jobs; will retry", "error", err.Error())
-		}
-	}
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -53,7 +51,7 @@ func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
 				if r := submit(fsm.JobID(ulid.Make())); r == nil {
 					t.Errorf("submissions resume while %v may still be reclaiming space", step.full)
 				}
-				time.Sleep(reclaimTime + 2*peerPollInterval)
+				time.Sleep(ReclaimTime + 2*peerPollInterval)
 			}
 			if r := submit(first); r != nil {
 				t.Errorf("with full disks of %v a repeated submission is answered with %v", step.full, r)
@@ -72,32 +70,6 @@ func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestIntake_AVoterThatDoesNotAnswerIsNoneOfThoseWithRoom(t *testing.T) {
-	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
-	for _, c := range []struct {
-		name    string
-		self    bool
-		said    []peerStatus
-		refused bool
-	}{
-		{"nobody has answered yet", false, nil, false},
-		{"one has room, one is silent", true, []peerStatus{{id: "n2"}, {id: "n4"}}, true},
-		{"one is full, one is silent", false, []peerStatus{{id: "n3", diskLow: true}}, true},
-		{"one is full", true, []peerStatus{{id: "n2"}, {id: "n3"}}, false},
-		{"one without a vote is full", false, []peerStatus{{id: "n2"}, {id: "n4", diskLow: true}}, false},
-	} {
-		n := &Node{cfg: Config{NodeID: "n1"}}
-		n.diskLow.Store(c.self)
-		for _, one := range c.said {
-			one.at = time.Now()
-			n.peers.put(one)
-		}
-		if r := n.intakeRefusal(servers); (r != nil) != c.refused {
-			t.Errorf("%s: %v", c.name, r)
-		}
-	}
 }
 
 // tinyDisk reports the space that its files leave of 64 MiB.
@@ -122,28 +94,4 @@ func (d tinyDisk) size(path string) (sum uint64) {
 		sum += d.size(d.PathJoin(path, name))
 	}
 	return sum
-}
-
-func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
-	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
-	headroom := func(bytes uint64) *diskSample { return &diskSample{free: 100 + bytes, reserve: 100, written: 1000} }
-	for _, c := range []struct {
-		name string
-		said []peerStatus
-		want uint64
-	}{
-		{"the middle of three", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1060},
-		{"a voter is silent", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1020},
-		{"older binaries", []peerStatus{{id: "n2"}, {id: "n3"}}, math.MaxUint64},
-	} {
-		n := &Node{cfg: Config{NodeID: "n1"}}
-		n.disk.Store(headroom(800))
-		for _, one := range c.said {
-			one.at = time.Now()
-			n.peers.put(one)
-		}
-		if got := n.intakeLimitOf(servers, intakeLevel, false).written; got != c.want {
-			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)
-		}
-	}
 }

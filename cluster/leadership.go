@@ -86,10 +86,11 @@ func (i *instance) runEngine(ctx context.Context) error {
 	if err := i.initClusterID(ctx); err != nil {
 		return err
 	}
-	pauser := diskPauser{termLog{i.log, term}, n}
+	pauser := Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
 	e, err := engine.New(engine.Config{
 		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
-		Intake: n.rejectNewJobs, ResultIntake: n.rejectResult, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
+		Intake: n.disk.RejectNewJobs, ResultIntake: n.disk.RejectResult,
+		NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
 	})
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 	defer i.startDeliveries(ctx, e)()
 	defer spawn(ctx, func(ctx context.Context) { bulk.Run(ctx, e, n.replica.Machine(), n.clock, n.logger) })()
 	defer i.startZoneUpdater(ctx, e)()
-	defer pauser.start(ctx, e)()
+	defer spawn(ctx, func(ctx context.Context) { pauser.Run(ctx, e) })()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
 	n.logger.Info("became leader", "term", term)

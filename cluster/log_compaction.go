@@ -86,7 +86,7 @@ func (i *instance) compactLog(ctx context.Context) {
 // a stalled one cannot fill the disk. It is the size of the state, beyond which a new snapshot is
 // cheaper, but at least catchUpLogFactor times the usual limit.
 func (n *Node) catchUpLogLimit() uint64 {
-	if d := n.disk.Load(); d != nil && d.free < d.reserve/2 { // the leader needs the remaining space
+	if n.disk.Critical() { // the leader needs the remaining space
 		return n.cfg.LogBytes
 	}
 	return max(catchUpLogFactor*n.cfg.LogBytes, n.replica.Machine().DiskBytes())

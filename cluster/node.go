@@ -59,16 +59,11 @@ type Node struct {
 	checks        *stateChecks
 	peers         peerStatuses
 	progress      applyProgress
-	diskLow       atomic.Bool                  // this node's disk has no room for new jobs
-	intake        atomic.Pointer[fsm.Refusal]  // why new jobs are rejected; nil if they are accepted
-	intakeLimits  atomic.Pointer[intakeLimits] // when the disks reach each level
-	diskChanged   chan struct{}                // capacity 1: the disk pause may have to start or end
-	disk          atomic.Pointer[diskSample]   // nil if the disk's size is unknown
-	rejected      atomic.Uint64                // requests rejected for lack of disk space
-	caughtUp      atomic.Bool                  // this node has caught up with the leader since it started
-	backupActive  atomic.Bool                  // a continuous backup has read from this node
-	backedUp      atomic.Uint64                // last index that a continuous backup confirmed
-	drainAPI      func()                       // stops the API, so that clients move to other nodes
+	disk          *Monitor
+	caughtUp      atomic.Bool   // this node has caught up with the leader since it started
+	backupActive  atomic.Bool   // a continuous backup has read from this node
+	backedUp      atomic.Uint64 // last index that a continuous backup confirmed
+	drainAPI      func()        // stops the API, so that clients move to other nodes
 	clock         *engine.Clock
 	writesPending chan struct{}  // capacity 1: the state's write buffer is full
 	closers       []func() error // in the order of opening
@@ -135,7 +130,6 @@ func Open(cfg Config) (*Node, error) {
 		writesPending:  make(chan struct{}, 1),
 		streams:        capacity.NewStreams(cfg.plan()),
 		memory:         capacity.NewMemory(cfg.plan()),
-		diskChanged:    make(chan struct{}, 1),
 		peerClosed:     make(chan struct{}, 1),
 		tokens:         newTokenNote(cfg),
 		exited:         make(chan struct{}),
@@ -160,8 +154,7 @@ func (n *Node) open() error {
 	if n.cfg.LogBytes == logstore.DefaultSizeLimit {
 		n.cfg.LogBytes = min(logstore.SizeLimit(n.cfg.FS, n.cfg.DataDir), uint64(n.cfg.plan().LogBytes))
 	}
-	n.measureDisk()
-	n.releaseBallast()
+	n.openDiskMonitor()
 	known, err := n.openIdentity()
 	if err != nil {
 		return err
@@ -320,8 +313,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.pollPeerStatuses(background) })
 	back.Go(func() error { return n.watchTokens(background) })
 	back.Go(func() error { return n.flushPeriodically(background) })
-	back.Go(func() error { return n.reclaimSpace(background) })
-	back.Go(func() error { return n.keepBallast(background) })
+	back.Go(func() error { return n.disk.Run(background) })
 	back.Go(func() error { return n.recordHistory(background) })
 	back.Go(func() error { return n.catchUpAfterStart(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })
@@ -396,7 +388,7 @@ func (n *Node) flushPeriodically(ctx context.Context) error {
 	var due uint64 // the applied index at the previous check
 	for sleep(ctx.Done(), flushInterval/2) {
 		m := n.Machine()
-		if m.Flushed().Index < due && !n.diskLow.Load() {
+		if m.Flushed().Index < due && !n.disk.Low() {
 			_ = n.replica.Flush() // a failure stops the node
 		}
 		due, _ = m.Applied()

@@ -29,9 +29,8 @@ type peerStatus struct {
 	applied    uint64
 	lead       int64         // its applied index minus this node's
 	stalled    time.Duration // for how long it has responded with this applied index while lead was negative
-	diskLow    bool          // its disk has no room for new jobs
-	disk       *diskSample   // nil if unknown; its field written is this node's own count at the time of the request
-	maxVersion uint32        // newest cluster version that its binary supports; 1 if it reports none
+	disk       Report
+	maxVersion uint32 // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
 	// checksForwarded says that it does not trust a forwarded call for the sender's certificate alone.
@@ -128,7 +127,7 @@ func (n *Node) pollPeerStatuses(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 			n.checkApplyProgress()
-			n.checkIntake()
+			n.disk.Check()
 			_, leads := n.Leading()
 			skewed.logChanges(n.logger, n.cfg.NodeID, leads, n.clocksAhead())
 		}
@@ -175,12 +174,12 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	}
 	peer := peerStatus{
 		id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()),
-		diskLow: s.GetDiskFull(), at: time.Now(),
+		disk: Report{Low: s.GetDiskFull()}, at: time.Now(),
 	}
 	applied, _ := n.replica.Machine().Applied()
 	peer.lead = int64(peer.applied) - int64(applied)
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
-		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), written: written}
+		peer.disk.Sample = &Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
 	peer.checksForwarded = response.Header().Get(tokenprobe.ChecksHeader) != ""

@@ -22,7 +22,7 @@ func (n *Node) Status() Status {
 		AppliedIndex: applied, FlushedIndex: n.replica.Machine().Flushed().Index,
 		ClusterVersion: n.replica.Machine().Version(), NewestVersion: n.cfg.maxVersion,
 		Process: n.process, Advertised: string(n.self), Founders: n.bootstrapPeerList(),
-		DiskFull: n.diskLow.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.backupActive.Load(),
+		DiskFull: n.disk.Low(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.backupActive.Load(),
 		GivingWay:       n.throttledNamespaces(),
 		BootstrapsAlone: len(n.seedAddresses()) == 0, ClaimedBy: n.claimedBy(),
 	}
