@@ -6,10 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 )
 
 func (n *Node) openDiskMonitor() {
-	n.disk = OpenMonitor(MonitorConfig{
+	n.disk = diskspace.Open(diskspace.Config{
 		NodeID: n.cfg.NodeID, FS: n.cfg.FS, DataDir: n.cfg.DataDir, Logger: n.logger, Ballast: n.cfg.Ballast,
 		Reclaim: n.cfg.Calm == nil, // a test may sleep for years of virtual time
 	}, diskHost{n})
@@ -31,7 +32,7 @@ func (h diskHost) Servers() (servers []raft.Server, running bool) {
 	return servers, true
 }
 
-func (h diskHost) PeerDisk(id string) (Report, bool) {
+func (h diskHost) PeerDisk(id string) (diskspace.Report, bool) {
 	peer, fresh := h.peers.get(id)
 	return peer.disk, fresh
 }

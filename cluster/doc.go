@@ -13,7 +13,7 @@
 //	reconcile.go          consistency of the log with the state, at startup and after a snapshot
 //	member*.go            adding, removing and joining; members' addresses and certificates
 //	state_*.go            comparison of the replicas' state hashes and internal errors
-//	disk_space.go         backpressure when disks fill up
+//	disk.go               what the disk monitor needs from the node
 //	offline.go            entry points of the tools for stopped nodes, including restore
 //
 // Subdirectories:
@@ -40,6 +40,7 @@
 //	internal/datadir      the files of the data directory
 //	internal/delivery     outgoing webhooks
 //	internal/diskguard    detection of stalled and full disks
+//	internal/diskspace    backpressure when disks fill up, reclaiming space, and the ballast
 //	internal/exit         a node's exit codes
 //	internal/history      30 days of throughput, failures and latency
 //	internal/httpapi      the plain HTTP API under /v1/

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
 	"github.com/fanfold/fanfold/cluster/internal/delivery"
+	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -86,7 +87,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 	if err := i.initClusterID(ctx); err != nil {
 		return err
 	}
-	pauser := Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
+	pauser := diskspace.Pauser{Log: termLog{i.log, term}, Monitor: n.disk}
 	e, err := engine.New(engine.Config{
 		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
 		Intake: n.disk.RejectNewJobs, ResultIntake: n.disk.RejectResult,

@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
@@ -59,7 +60,7 @@ type Node struct {
 	checks        *stateChecks
 	peers         peerStatuses
 	progress      applyProgress
-	disk          *Monitor
+	disk          *diskspace.Monitor
 	caughtUp      atomic.Bool   // this node has caught up with the leader since it started
 	backupActive  atomic.Bool   // a continuous backup has read from this node
 	backedUp      atomic.Uint64 // last index that a continuous backup confirmed

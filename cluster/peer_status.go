@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskspace"
 	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
@@ -29,7 +30,7 @@ type peerStatus struct {
 	applied    uint64
 	lead       int64         // its applied index minus this node's
 	stalled    time.Duration // for how long it has responded with this applied index while lead was negative
-	disk       Report
+	disk       diskspace.Report
 	maxVersion uint32 // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
@@ -174,12 +175,12 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	}
 	peer := peerStatus{
 		id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()),
-		disk: Report{Low: s.GetDiskFull()}, at: time.Now(),
+		disk: diskspace.Report{Low: s.GetDiskFull()}, at: time.Now(),
 	}
 	applied, _ := n.replica.Machine().Applied()
 	peer.lead = int64(peer.applied) - int64(applied)
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
-		peer.disk.Sample = &Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
+		peer.disk.Sample = &diskspace.Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
 	peer.checksForwarded = response.Header().Get(tokenprobe.ChecksHeader) != ""

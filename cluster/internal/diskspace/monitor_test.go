@@ -1,4 +1,4 @@
-package cluster
+package diskspace
 
 import (
 	"math"
@@ -35,7 +35,7 @@ func TestIntake_AVoterThatDoesNotAnswerIsNoneOfThoseWithRoom(t *testing.T) {
 		{"one is full", true, reports{"n2": {}, "n3": {}}, false},
 		{"one without a vote is full", false, reports{"n2": {}, "n4": {Low: true}}, false},
 	} {
-		m := &Monitor{cfg: MonitorConfig{NodeID: "n1"}, host: reportingHost{said: c.said}}
+		m := &Monitor{cfg: Config{NodeID: "n1"}, host: reportingHost{said: c.said}}
 		if c.self {
 			m.disk.Store(&Sample{Free: 99, Reserve: 100})
 		}
@@ -57,7 +57,7 @@ func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
 		{"a voter is silent", reports{"n2": {Sample: headroom(20)}, "n4": {Sample: headroom(60)}}, 1020},
 		{"older binaries", reports{"n2": {}, "n3": {}}, math.MaxUint64},
 	} {
-		m := &Monitor{cfg: MonitorConfig{NodeID: "n1"}, host: reportingHost{said: c.said}}
+		m := &Monitor{cfg: Config{NodeID: "n1"}, host: reportingHost{said: c.said}}
 		m.disk.Store(headroom(800))
 		if got := m.intakeLimitOf(servers, intakeLevel, false).written; got != c.want {
 			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)

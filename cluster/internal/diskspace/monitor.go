@@ -1,4 +1,7 @@
-package cluster
+// Package diskspace keeps a cluster working when its disks fill up. A node's Monitor rejects new
+// work in stages (intake.go), pauses dispatch (pause.go), returns the space of deleted jobs
+// (reclaim.go), and keeps a file to delete in an emergency (ballast.go).
+package diskspace
 
 import (
 	"context"
@@ -38,8 +41,8 @@ type Report struct {
 	Sample *Sample // nil if unknown; Written is this node's own count at the time of the request
 }
 
-// MonitorConfig describes a Monitor.
-type MonitorConfig struct {
+// Config describes a Monitor.
+type Config struct {
 	NodeID  string
 	FS      vfs.FS
 	DataDir string
@@ -50,7 +53,7 @@ type MonitorConfig struct {
 
 // Monitor follows the free space of a node and its peers. It is safe for concurrent use.
 type Monitor struct {
-	cfg  MonitorConfig
+	cfg  Config
 	host Host
 
 	disk         atomic.Pointer[Sample]       // nil if the disk's size is unknown
@@ -60,9 +63,9 @@ type Monitor struct {
 	diskChanged  chan struct{}                // capacity 1: the disk pause may have to start or end
 }
 
-// OpenMonitor measures the disk, and deletes the ballast if the disk is full. Call it after locking the
+// Open measures the disk, and deletes the ballast if the disk is full. Call it after locking the
 // data directory and before writing to it.
-func OpenMonitor(cfg MonitorConfig, host Host) *Monitor {
+func Open(cfg Config, host Host) *Monitor {
 	m := &Monitor{cfg: cfg, host: host, diskChanged: make(chan struct{}, 1)}
 	m.measureDisk()
 	m.releaseBallast()
@@ -116,16 +119,16 @@ func (m *Monitor) Critical() bool {
 	return d != nil && d.Free < d.Reserve/2
 }
 
-// MonitorStatus is a Monitor's part of the node's status.
-type MonitorStatus struct {
+// Status is a Monitor's part of the node's status.
+type Status struct {
 	Free, Reserve uint64 // bytes; 0 if unknown
 	Rejected      uint64 // requests rejected for lack of disk space
 	Rejecting     string // why new jobs are rejected; "" if they are accepted
 }
 
 // Status reports the last measurement, less what may have been written since.
-func (m *Monitor) Status() MonitorStatus {
-	s := MonitorStatus{Rejected: m.rejected.Load()}
+func (m *Monitor) Status() Status {
+	s := Status{Rejected: m.rejected.Load()}
 	if r := m.intake.Load(); r != nil {
 		s.Rejecting = r.Message
 	}

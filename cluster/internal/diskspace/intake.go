@@ -1,4 +1,4 @@
-package cluster
+package diskspace
 
 import (
 	"cmp"
@@ -28,7 +28,7 @@ const (
 	intakeLevel diskLevel = 4
 	// The disk pause goes on, once it has started.
 	resumeLevel diskLevel = 3
-	// The disk pause starts (disk_pause.go), and uploads of results wait.
+	// The disk pause starts (pause.go), and uploads of results wait.
 	pauseLevel diskLevel = 2
 	// Only small results are accepted, because workers may hold thousands of prefetched tasks. The
 	// rest is for flushes and for deleting jobs.
