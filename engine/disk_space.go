@@ -22,11 +22,12 @@ func (e *Engine) QueuedBytes() int {
 	return all.bytes
 }
 
-// SetDiskPause starts or ends the disk pause (fsmpb.SetDiskPause). The caller must have checked
-// that the cluster's version supports it.
+// SetDiskPause starts or ends the disk pause (fsmpb.SetDiskPause).
 func (e *Engine) SetDiskPause(ctx context.Context, paused bool) error {
 	reply := make(callerReply, 1)
-	r, err := newRequest("", []*fsmpb.Command{{Kind: &fsmpb.Command_SetDiskPause{SetDiskPause: &fsmpb.SetDiskPause{Paused: paused}}}}, reply)
+	r, err := e.newRequest("", []*fsmpb.Command{
+		{Kind: &fsmpb.Command_SetDiskPause{SetDiskPause: &fsmpb.SetDiskPause{Paused: paused}}},
+	}, reply)
 	if err != nil {
 		return err
 	}

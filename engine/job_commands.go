@@ -12,7 +12,7 @@ import (
 // audit event of ctx (see By).
 //
 // The command queues with submissions, except for a cancellation, which goes first because it ends
-// work. The caller must have checked that the cluster's version supports the command.
+// work.
 func (e *Engine) JobCommand(ctx context.Context, cmd *fsmpb.Command) (fsm.Answer, uint64, error) {
 	if cmd.GetCancelJob() != nil {
 		return e.executeOne(ctx, urgent, cmd)

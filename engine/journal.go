@@ -23,7 +23,7 @@ func (s *Stream) WriteJournals(ctx context.Context, cmds []*fsmpb.Command, fence
 			ended = append(ended, fences[i])
 		}
 	}
-	r, err := newRequest(s.namespace(), cmds, to)
+	r, err := s.e.newRequest(s.namespace(), cmds, to)
 	if err != nil {
 		return err
 	}

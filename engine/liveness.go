@@ -64,7 +64,7 @@ func (e *Engine) detachSessions(nowMS, wallMS int64) error {
 		sess.away = true
 		sess.stored.Store(true)
 	}
-	r, err := newRequest("", []*fsmpb.Command{
+	r, err := e.newRequest("", []*fsmpb.Command{
 		{Kind: &fsmpb.Command_DetachSessions{DetachSessions: &fsmpb.DetachSessions{ServingMs: e.stamp().nowMS}}},
 	}, noReply{})
 	if err != nil {

@@ -17,7 +17,7 @@ func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm
 	if len(cmds) == 0 {
 		return nil
 	}
-	r, err := newRequest(s.namespace(), cmds, &reportReply{stream: s, fences: fences})
+	r, err := s.e.newRequest(s.namespace(), cmds, &reportReply{stream: s, fences: fences})
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (s *Stream) LogTask(tasks []*fsmpb.TaskLines) {
 	if len(tasks) == 0 {
 		return
 	}
-	r, err := newRequest(s.namespace(), []*fsmpb.Command{
+	r, err := s.e.newRequest(s.namespace(), []*fsmpb.Command{
 		{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}},
 	}, noReply{})
 	if err != nil {

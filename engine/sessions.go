@@ -111,9 +111,10 @@ func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
 }
 
 func (e *Engine) enqueueFor(to reply, namespace string, cmds ...*fsmpb.Command) {
-	r, err := newRequest(namespace, cmds, to)
+	r, err := e.newRequest(namespace, cmds, to)
 	if err != nil {
-		e.cfg.Logger.Error("cannot marshal a command", "error", err)
+		e.cfg.Logger.Error("cannot propose a command", "error", err)
+		to.settle(new(request), err)
 		return
 	}
 	e.inbox.pushAlways(urgent, r)

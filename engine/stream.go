@@ -183,7 +183,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 		cmds[i] = &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{
 			SetPrefetch: &fsmpb.SetPrefetch{Session: s.Session(), Queue: q.Queue, Tasks: q.Tasks, Slots: q.Slots}}}
 	}
-	r, err := newRequest(s.namespace(), cmds, noReply{})
+	r, err := s.e.newRequest(s.namespace(), cmds, noReply{})
 	if err != nil {
 		return err
 	}

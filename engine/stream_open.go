@@ -125,7 +125,9 @@ func (e *Engine) open(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) er
 
 func (e *Engine) openOnce(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) error {
 	reply := make(callerReply, 1)
-	r, err := newRequest(cmd.GetNamespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_OpenSession{OpenSession: cmd}}}, reply)
+	r, err := e.newRequest(cmd.GetNamespace(), []*fsmpb.Command{
+		{Kind: &fsmpb.Command_OpenSession{OpenSession: cmd}},
+	}, reply)
 	if err != nil {
 		return err
 	}

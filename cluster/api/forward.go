@@ -92,9 +92,9 @@ func (s *server) leaderEngine() (*engine.Engine, error) {
 	return nil, engine.ErrNotLeader
 }
 
-// requireVersion rejects a call with message until the cluster has been upgraded to version. A
-// handler must call it before it proposes a command of that version, because a node that runs an
-// older binary stops at a command that it does not know.
+// requireVersion rejects a call with message until the cluster has been upgraded to version. The
+// engine checks the kinds of commands, and checkFields the fields of requests. This is for the rest,
+// such as a new call that sets a new field of an old command.
 func (s *server) requireVersion(version uint32, message string) error {
 	if s.host.Machine().Version() < version {
 		return convert.Refuse(fsm.CodeConflict, message)

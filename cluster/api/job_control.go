@@ -15,26 +15,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Parts of the error for a call that the cluster's version does not support yet.
-const (
-	changingJob  = "pausing or changing a job"
-	needsUpgrade = " requires a finished cluster upgrade: run `fanfold cluster upgrade finish`"
-)
+// needsUpgrade ends the error for a call that the cluster's version does not support yet.
+const needsUpgrade = " requires a finished cluster upgrade: run `fanfold cluster upgrade finish`"
 
-// proposeJobCommand proposes a command on one job, and returns its answer and log index. It rejects
-// the call until the cluster has the version that the command's row in fsm/commands.go states. The
-// action, such as "purging a job", is the subject of that error.
-func (s *server) proposeJobCommand(
-	ctx context.Context, eng *engine.Engine, action string, c *fsmpb.Command,
-) (fsm.Answer, uint64, error) {
-	if err := s.requireVersion(fsm.RequiredVersion(c), action+needsUpgrade); err != nil {
-		return fsm.Answer{}, 0, err
-	}
-	return eng.JobCommand(ctx, c)
-}
-
-// controlledJob is jobIn followed by requireJobControl. It serves forking and pinning, which do not
-// go through proposeJobCommand. It checks fsm.VersionSteer only, so a new command must not use it.
+// controlledJob is jobIn followed by requireJobControl. It serves forking and pinning, which read
+// before they propose. It checks fsm.VersionSteer only, so a new command must not use it.
 func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
 	job, err := s.jobIn(id, namespace)
 	if err == nil {
@@ -45,7 +30,7 @@ func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
 
 // requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
 func (s *server) requireJobControl() error {
-	return s.requireVersion(fsm.VersionSteer, changingJob+needsUpgrade)
+	return s.requireVersion(fsm.VersionSteer, "pausing or changing a job"+needsUpgrade)
 }
 
 var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
@@ -63,8 +48,7 @@ func (s *server) CancelJob(
 				return nil, err
 			}
 			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason()}
-			a, index, err := s.proposeJobCommand(ctx, eng, "canceling a job",
-				&fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
 			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -88,8 +72,7 @@ func (s *server) RetryJob(
 			if c.From, note, err = s.prepareRetry(id, q.GetFrom()); err != nil {
 				return nil, err
 			}
-			a, index, err := s.proposeJobCommand(ctx, eng, "retrying a job",
-				&fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
 			res := &apiv1.RetryJobResponse{
 				State: a.State.String(), Index: index, FromEntry: c.From.GetEntry(), Note: note,
 			}
@@ -125,8 +108,7 @@ func (s *server) StartJob(
 				return nil, err
 			}
 			c := &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()}
-			a, index, err := s.proposeJobCommand(ctx, eng, "starting a job early or rescheduling it",
-				&fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
 			return &apiv1.StartJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -143,8 +125,7 @@ func (s *server) PurgeJob(
 				return nil, err
 			}
 			c := &fsmpb.PurgeJob{Job: id[:]}
-			_, index, err := s.proposeJobCommand(ctx, eng, "purging a job",
-				&fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
+			_, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
 			return &apiv1.PurgeJobResponse{Index: index}, err
 		})
 }
@@ -161,13 +142,11 @@ func (s *server) RetryNow(
 				return nil, err
 			}
 			// The field Retries is newer than its command, so it has its own gate.
-			const action = "ending a backoff"
-			if err := s.requireVersion(fsm.VersionRetryNow, action+needsUpgrade); err != nil {
+			if err := s.requireVersion(fsm.VersionRetryNow, "ending a backoff"+needsUpgrade); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.StartJob{Job: id[:], Retries: true}
-			a, index, err := s.proposeJobCommand(ctx, eng, action,
-				&fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
 			return &apiv1.RetryNowResponse{Tasks: a.Count, Index: index}, err
 		})
 }
@@ -187,8 +166,7 @@ func (s *server) PauseJob(
 				return nil, err
 			}
 			c := &fsmpb.PauseJob{Job: id[:], Before: q.GetBefore(), Reason: q.GetReason()}
-			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
-				&fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
 			return &apiv1.PauseJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -205,8 +183,7 @@ func (s *server) ResumeJob(
 				return nil, err
 			}
 			c := &fsmpb.PauseJob{Job: id[:], Resume: true}
-			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
-				&fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
 			return &apiv1.ResumeJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -226,8 +203,7 @@ func (s *server) SetMap(
 				return nil, err
 			}
 			c := &fsmpb.SetMap{Job: id[:], Step: q.GetStep(), MaxParallel: q.MaxParallel, Tolerate: q.Tolerate}
-			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
-				&fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
 			return &apiv1.SetMapResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -249,8 +225,7 @@ func (s *server) ChangeInput(
 				return nil, err
 			}
 			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
-			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
-				&fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
 			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
 		})
 }

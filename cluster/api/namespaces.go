@@ -16,13 +16,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// requireNamespaces rejects a call until the cluster's version supports quotas and deletion.
-func (s *server) requireNamespaces() error {
-	return s.requireVersion(fsm.VersionNamespaces,
-		"namespace quotas and deletion require a finished cluster upgrade: upgrade "+
-			"all nodes, then run `fanfold cluster upgrade finish`")
-}
-
 var _ = declare("SetNamespace", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) SetNamespace(
@@ -31,9 +24,6 @@ func (s *server) SetNamespace(
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetNamespace,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetNamespaceRequest) (*apiv1.SetNamespaceResponse, error) {
 			if err := convert.CheckName("namespace", q.GetName()); err != nil {
-				return nil, err
-			}
-			if err := s.requireNamespaces(); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.SetNamespace{Name: q.GetName()}
@@ -114,9 +104,6 @@ func (s *server) DeleteNamespace(
 			if err := convert.CheckName("namespace", q.GetName()); err != nil {
 				return nil, err
 			}
-			if err := s.requireNamespaces(); err != nil {
-				return nil, err
-			}
 			index, err := eng.DeleteNamespace(ctx, q.GetName())
 			return &apiv1.DeleteNamespaceResponse{Index: index}, err
 		})
@@ -135,9 +122,6 @@ func (s *server) PurgeReplies(
 			}
 			if n := len(q.GetPageToken()); q.GetMinAgeMs() < 0 || n != 0 && n != len(fsm.JobID{}) {
 				return nil, convert.Refuse(fsm.CodeInvalid, "the minimum age must not be negative, and the page token must come from the previous response")
-			}
-			if err := s.requireVersion(fsm.VersionAccounts, "purging replies needs cluster version 7: run `fanfold cluster upgrade finish`"); err != nil {
-				return nil, err
 			}
 			c := &fsmpb.PurgeReplies{Namespace: name, MinAgeMs: q.GetMinAgeMs(), After: q.GetPageToken()}
 			a, _, err := eng.JobCommand(engine.For(ctx, name), &fsmpb.Command{Kind: &fsmpb.Command_PurgeReplies{PurgeReplies: c}})

@@ -99,7 +99,7 @@ func (s *server) DeleteQueue(
 				return nil, err
 			}
 			c := &fsmpb.DeleteQueue{Namespace: namespace, Queue: queue}
-			_, index, err := s.proposeJobCommand(ctx, eng, "deleting a queue",
+			_, index, err := eng.JobCommand(ctx,
 				&fsmpb.Command{Kind: &fsmpb.Command_DeleteQueue{DeleteQueue: c}})
 			return &apiv1.DeleteQueueResponse{Index: index}, err
 		})

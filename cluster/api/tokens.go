@@ -38,9 +38,6 @@ func (s *server) CreateToken(
 					}
 				}
 			}
-			if err := s.requireTokens(); err != nil {
-				return nil, err
-			}
 			c := &fsmpb.SetToken{
 				Name: q.GetName(), Sha256: q.GetSha256(), Role: uint32(role), ExpiresMs: q.GetExpiresMs(),
 				Namespaces: q.GetNamespaces(), Queues: q.GetQueues(),
@@ -58,12 +55,6 @@ func (s *server) CreateToken(
 		})
 }
 
-// requireTokens rejects a call until the cluster's version supports tokens.
-func (s *server) requireTokens() error {
-	return s.requireVersion(fsm.VersionTokens,
-		"tokens require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-}
-
 var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
 func (s *server) DeleteToken(
@@ -72,9 +63,6 @@ func (s *server) DeleteToken(
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteToken,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteTokenRequest) (*apiv1.DeleteTokenResponse, error) {
 			if err := convert.CheckName("token", q.GetName()); err != nil {
-				return nil, err
-			}
-			if err := s.requireTokens(); err != nil {
 				return nil, err
 			}
 			index, err := eng.DeleteToken(ctx, q.GetName())

@@ -98,7 +98,7 @@ func (s *server) DeleteWorkflow(
 			return nil, err
 		}
 		c := &fsmpb.DeleteWorkflow{Namespace: ns, Name: q.GetName()}
-		_, index, err := s.proposeJobCommand(ctx, eng, "deleting a workflow",
+		_, index, err := eng.JobCommand(ctx,
 			&fsmpb.Command{Kind: &fsmpb.Command_DeleteWorkflow{DeleteWorkflow: c}})
 		return &apiv1.DeleteWorkflowResponse{Index: index}, err
 	})
