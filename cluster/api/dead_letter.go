@@ -113,11 +113,6 @@ func (s *server) StartRedrive(
 			if err != nil {
 				return nil, err
 			}
-			if q.GetTopLevel() {
-				if err := s.requireVersion(fsm.VersionFamilyRetry, "a redrive of top-level jobs"+needsUpgrade); err != nil {
-					return nil, err
-				}
-			}
 			existing, index, err := eng.StartRedrive(ctx, &fsmpb.StartRedrive{Id: id[:], Namespace: ns, Filter: filter,
 				Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Discard: q.GetDiscard(), Reason: q.GetReason(), TopLevel: q.GetTopLevel()})
 			return &apiv1.StartRedriveResponse{Id: id.String(), Existing: existing, Index: index}, err

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -31,8 +32,12 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 	// Check leadership first: authorize leaves some checks to the leader, and the node could be
 	// elected in between.
 	eng, leading := s.host.Leading()
-	if err := s.authorize(ctx, any(req.Msg).(proto.Message)); err != nil {
+	msg := any(req.Msg).(proto.Message)
+	if err := s.authorize(ctx, msg); err != nil {
 		return nil, s.fail(err)
+	}
+	if err := s.checkFields(ctx, msg, req.Header(), leading); err != nil {
+		return nil, err
 	}
 	end, err := s.beginPoll(ctx, req.Msg)
 	if err != nil {
@@ -42,7 +47,7 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 	if !leading {
 		return forward(ctx, s, req, there)
 	}
-	msg, began := any(req.Msg).(proto.Message), time.Now()
+	began := time.Now()
 	res, err := here(s.withAuditEvent(ctx, msg), eng, req.Msg)
 	if errors.Is(err, engine.ErrNotLeader) { // deposed before anything was proposed
 		return forward(ctx, s, req, there)
@@ -57,12 +62,18 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 }
 
 // serveRead answers a unary read from a view of the state. The read is linearizable on the leader,
-// unless stale is set; then it uses this node's state, however old.
+// unless stale is set or the leader might ignore one of its fields; then it uses this node's state,
+// however old.
 func serveRead[Q any, R any](ctx context.Context, s *server, req *connect.Request[Q], stale bool, there method[Q, R],
 	read func(*fsm.View, *Q) (*R, error)) (*connect.Response[R], error) {
-	if stale {
-		if err := s.authorize(ctx, any(req.Msg).(proto.Message)); err != nil {
+	msg := any(req.Msg).(proto.Message)
+	if stale || s.earlyField(msg, newer.ServeLocally) != nil {
+		if err := s.authorize(ctx, msg); err != nil {
 			return nil, s.fail(err)
+		}
+		_, leading := s.host.Leading()
+		if err := s.checkFields(ctx, msg, req.Header(), leading); err != nil {
+			return nil, err
 		}
 		res, err := withView(s, req.Msg, read)
 		if err != nil {

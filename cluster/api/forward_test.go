@@ -129,18 +129,15 @@ func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 // An older leader would ignore the field, and report success without sending the messages.
 func TestForward_AFollowerRejectsResendBeforeTheUpgrade(t *testing.T) {
 	w := newServerWorld(t)
-	old := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		t.Errorf("%s reached the leader", r.URL.Path)
-	}))
-	old.Config.Protocols = unencryptedHTTP2()
-	old.Start()
-	defer old.Close()
 	retry := &apiv1.RetryJobRequest{Id: w.submit(w.client, `1`), From: "price", Resend: true}
-	address := old.Listener.Addr().String()
-	w.follower.leader.Store(&address)
+	leader := w.followStandIn()
+	leader.version.Store(fsm.VersionMessages - 1)
 	_, err := w.other.RetryJob(t.Context(), connect.NewRequest(retry))
 	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "sending changed messages") {
 		t.Error(info.GetMessage())
+	}
+	if leader.reached.Load() {
+		t.Error("the retry reached the leader")
 	}
 }
 

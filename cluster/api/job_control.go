@@ -58,7 +58,8 @@ var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace,
 func (s *server) RetryJob(
 	ctx context.Context, req *connect.Request[apiv1.RetryJobRequest],
 ) (*connect.Response[apiv1.RetryJobResponse], error) {
-	if err := s.checkResend(req.Msg); err != nil { // on a follower too: an older leader would ignore the field
+	if req.Msg.GetResend() && req.Msg.GetFrom() == "" {
+		err := convert.Invalid("resend needs an entry to retry from")
 		return nil, s.fail(cmp.Or(s.authorize(ctx, req.Msg), err))
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJob,
@@ -81,16 +82,6 @@ func (s *server) RetryJob(
 			}
 			return res, err
 		})
-}
-
-func (s *server) checkResend(q *apiv1.RetryJobRequest) error {
-	switch {
-	case !q.GetResend():
-		return nil
-	case q.GetFrom() == "":
-		return convert.Invalid("resend needs an entry to retry from")
-	}
-	return s.requireVersion(fsm.VersionMessages, "sending changed messages"+needsUpgrade)
 }
 
 var _ = declare("StartJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})

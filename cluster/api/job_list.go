@@ -21,20 +21,7 @@ var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 func (s *server) ListJobs(
 	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
 ) (*connect.Response[apiv1.ListJobsResponse], error) {
-	// During an upgrade the leader may be an older binary, which would ignore newer filters.
-	local := isStale(req.Msg.GetConsistency()) || s.host.Machine().Version() < filterVersion(req.Msg)
-	return serveRead(ctx, s, req, local, apiv1connect.FanfoldClient.ListJobs, s.listJobs)
-}
-
-// filterVersion returns the cluster version that came with the newest filter of a request, or 0.
-func filterVersion(q *apiv1.ListJobsRequest) uint32 {
-	switch {
-	case q.GetError() != "" || q.GetFingerprint() != "":
-		return fsm.VersionBulk
-	case q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors():
-		return fsm.VersionRetryNow
-	}
-	return 0
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJobs, s.listJobs)
 }
 
 func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {

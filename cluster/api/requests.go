@@ -24,9 +24,6 @@ func (s *server) proposeSignal(ctx context.Context, eng *engine.Engine, c *fsmpb
 		a.Job, a.Existing, index, err = eng.Signal(ctx, c)
 		return a, "", index, err
 	}
-	if err := s.requireRequests(); err != nil {
-		return a, "", 0, err
-	}
 	c.Key = cmp.Or(c.Key, "~"+rand.Text())
 	a, index, err = eng.Request(ctx, c)
 	return a, convert.FormatRequestID(a.Request), index, err

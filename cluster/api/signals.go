@@ -178,8 +178,6 @@ func (s *server) CreateLink(
 			}
 			if to := q.GetQuestion(); to != nil {
 				c.Question = &fsmpb.QuestionRef{Step: to.Step, Entry: to.Entry, Id: to.Id}
-				err = s.requireVersion(fsm.VersionQuestions,
-					"links to questions require a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 			} else {
 				err = s.checkSignalValues(&fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name}, values...)
 			}

@@ -45,9 +45,8 @@ func (s *server) CreateToken(
 			if s.host.Machine().Version() >= fsm.VersionBounds {
 				c.Nodes = make([]byte, 32)
 				_, _ = rand.Read(c.Nodes) // never fails
-				// an older binary would create an unrestricted token
-			} else if role > fsm.RoleAdmin || len(c.Namespaces)+len(c.Queues) > 0 {
-				return nil, convert.Refuse(fsm.CodeConflict, "scoped tokens and the backup and join roles require a finished "+
+			} else if role > fsm.RoleAdmin {
+				return nil, convert.Refuse(fsm.CodeConflict, "the backup and join roles require a finished "+
 					"cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 			}
 			index, err := eng.SetToken(ctx, c)

@@ -76,11 +76,6 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest, scope []string) (c *fs
 			return nil, "", err
 		}
 		var options []byte
-		if p.GetSignal() != "" || p.GetAbout() != "" {
-			if err := s.requireSignals(); err != nil {
-				return nil, "", err
-			}
-		}
 		if p.GetSignal() == "" || len(p.GetGraph()) > 0 {
 			if err := s.graphs.check(p.GetGraph()); err != nil {
 				return nil, "", err

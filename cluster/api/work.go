@@ -269,39 +269,11 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 	if len(reports) == 0 {
 		return nil
 	}
-	for _, r := range reports {
-		if r.GetBegun() != nil && w.s.host.Machine().Version() < fsm.VersionBegunSteps {
-			r.Begun = nil
-		}
-	}
-	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
+	version := w.s.host.Machine().Version()
+	cmds, fences, wrong := parseReports(w.out.Session(), reports, version)
 	for i, c := range cmds {
-		if f := c.GetFailTask(); f.GetStuck() && !w.s.supportsAnnounce() {
-			f.Stuck = false
-		}
-		if f := c.GetFailTask(); f.GetCrash() && w.s.host.Machine().Version() < fsm.VersionProcessCrash {
-			f.Crash = false
-		}
-		if e := c.GetFailTask().GetError(); e.GetDetails() != "" && w.s.host.Machine().Version() < fsm.VersionErrorDetails {
-			e.Details = ""
-		}
-		if f := c.GetFailTask(); f.GetStep() != nil && w.s.host.Machine().Version() < fsm.VersionFunctions {
-			f.Step = nil
-		}
-		if f := c.GetFailTask(); f != nil && w.s.host.Machine().Version() < fsm.VersionHolds {
-			f.HeldAt = 0
-			if f.Step != nil {
-				f.Step.TookMs, f.Step.Retry, f.Step.Request = 0, nil, nil
-			}
-		}
-		if done := c.GetCompleteTask(); len(done.GetReplies()) > 0 && w.s.host.Machine().Version() < fsm.VersionRequests {
-			done.Replies = nil
-		}
 		if r := c.GetReleaseTask(); r != nil {
-			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
-			r.LeaseLost = r.LeaseLost && supported
-			r.Unstarted = r.Unstarted && w.s.supportsAtMostOnce()
-			r.AfterReconnect = supported && !leaving && w.out.SpansReconnect(fences[i])
+			r.AfterReconnect = version >= fsm.VersionSilence && !leaving && w.out.SpansReconnect(fences[i])
 		}
 	}
 	if eng, leading := w.s.host.Leading(); leading {

@@ -4,6 +4,8 @@
 // A node rejects a call that it does not know, but it ignores an unknown field: a job would run
 // without its signal, or a filtered list would contain all jobs. So before the first request that
 // uses such a field, the client asks the node for its version. Other requests cost nothing extra.
+//
+// The table in fields.go has the version of each field. Nodes apply it too.
 package newer
 
 import (
@@ -13,29 +15,14 @@ import (
 	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// since is the first version that knows the fields checked here, except the job filters
-// (docs/formats.md).
-const since = 3
-
-// sinceJobFilters is the first version that filters jobs by queue, task, fairness key and time.
-const sinceJobFilters = 5
-
-// sinceTopLevel is the first version whose redrives can retry top-level jobs.
-const sinceTopLevel = 6
-
-// sinceRequests is the first version that knows requests, and shared scopes of unique keys.
-const sinceRequests = 6
-
-// sinceErrorFilters is the first version that filters jobs by their error.
-const sinceErrorFilters = 8
-
-// sinceQuestions is the first version whose links can answer a question.
-const sinceQuestions = 9
+// sinceBranches is the first version whose graphs have branches, child jobs and compensation.
+const sinceBranches = 3
 
 // node is the client of one node, with version checks.
 type node struct {
@@ -56,19 +43,24 @@ func Than(api apiv1connect.FanfoldClient) apiv1connect.FanfoldClient {
 // returned by [Than].
 func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Job) error {
 	n, ok := api.(*node)
-	switch {
-	case !ok:
+	if !ok || n.version.Load() >= jobVersion(job) {
 		return nil
-	case job.GetSignal().GetRequest():
-		return n.needVersion(ctx, sinceRequests, true, "requests")
-	case job.GetOptions().GetUnique().GetSharedScope() != "" || job.GetOptions().GetUnique().GetOnConflict() == "wait":
-		return n.needVersion(ctx, sinceRequests, true, "the conflict policy wait and shared scopes")
-	case job.GetSignal() != nil:
-		return n.need(ctx, true, "signals")
-	case job.GetOptions().GetVersion() != "":
-		return n.need(ctx, true, "jobs that are pinned to a version")
 	}
-	return n.need(ctx, len(job.GetOptions().GetAttributes()) > 0, "attributes of jobs")
+	return n.check(ctx, job)
+}
+
+// jobVersion returns the newest version that the client's checks require for a job, or 0. It keeps
+// reflection out of submissions. A test compares it with the rows.
+func jobVersion(job *apiv1.Job) uint32 {
+	options := job.GetOptions()
+	unique := options.GetUnique()
+	switch {
+	case job.GetSignal().GetRequest(), unique.GetSharedScope() != "", unique.GetOnConflict() == "wait":
+		return 6
+	case job.GetSignal() != nil, options.GetVersion() != "", len(options.GetAttributes()) > 0:
+		return 3
+	}
+	return 0
 }
 
 // Explain rewrites the errors in results to suggest an upgrade if an older node rejected a graph.
@@ -86,7 +78,7 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 			r.Error.Message = "the node runs an older version that does not support Failed and StrictConditions (" + why + "): upgrade the nodes first"
 			continue
 		}
-		older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition
+		older = older || connect.CodeOf(n.needBinary(ctx, sinceBranches, "")) == connect.CodeFailedPrecondition
 		if !older {
 			return
 		}
@@ -94,14 +86,27 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 	}
 }
 
-func (n *node) need(ctx context.Context, used bool, what string) error {
-	return n.needVersion(ctx, since, used, what)
+// check applies the client's side of the rows to a request.
+func (n *node) check(ctx context.Context, request proto.Message) error {
+	m := request.ProtoReflect()
+	for _, use := range Uses(m.Descriptor()) {
+		var err error
+		switch {
+		case use.client == askBinary && use.In(m):
+			err = n.needBinary(ctx, use.Since, use.Feature)
+		case use.client == askCluster && use.In(m):
+			err = n.needCluster(ctx, use.Row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// needVersion returns an error that names the feature if it is used and the node is older than
-// version.
-func (n *node) needVersion(ctx context.Context, version uint32, used bool, what string) error {
-	if !used || n.version.Load() >= version {
+// needBinary returns an error that names the feature if the node's binary is older than version.
+func (n *node) needBinary(ctx context.Context, version uint32, feature string) error {
+	if n.version.Load() >= version {
 		return nil
 	}
 	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
@@ -110,94 +115,37 @@ func (n *node) needVersion(ctx context.Context, version uint32, used bool, what 
 	case err != nil:
 		return err
 	case status.Msg.GetNewestVersion() < version:
-		text := "node " + status.Msg.GetNodeId() + " runs an older version that does not support " + what + ": upgrade the nodes first"
-		rejection := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
-		if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
-			rejection.AddDetail(detail)
-		}
-		return rejection
-	}
-	if err == nil {
+		return conflict("node " + status.Msg.GetNodeId() + " runs an older version that does not support " +
+			feature + ": upgrade the nodes first")
+	default:
 		version = status.Msg.GetNewestVersion()
 	}
 	n.version.Store(version)
 	return nil
 }
 
-func (n *node) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
-	for _, job := range r.Msg.GetJobs() {
-		if err := CheckJob(ctx, n, job); err != nil {
-			return nil, err
-		}
+// needCluster returns an error if the cluster's version is older than the row's.
+func (n *node) needCluster(ctx context.Context, row *Row) error {
+	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	switch {
+	case connect.CodeOf(err) == connect.CodePermissionDenied: // as in needBinary
+		return nil
+	case err == nil && status.Msg.GetClusterVersion() < row.Since:
+		return conflict(row.Rejection())
 	}
-	res, err := n.FanfoldClient.SubmitJobs(ctx, r)
-	if err == nil {
-		Explain(ctx, n, res.Msg.GetResults())
-	}
-	return res, err
+	return err
 }
 
-func (n *node) SendSignal(ctx context.Context, r *connect.Request[apiv1.SendSignalRequest]) (*connect.Response[apiv1.SendSignalResponse], error) {
-	if err := n.needVersion(ctx, sinceRequests, r.Msg.GetRequest(), "requests"); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.SendSignal(ctx, r)
+// Rejection is the message for a request that uses the row's fields before the upgrade is finished.
+func (r *Row) Rejection() string {
+	return "support for " + r.Feature + " requires a finished cluster upgrade: " +
+		"upgrade all nodes, then run `fanfold cluster upgrade finish`"
 }
 
-func (n *node) CreateLink(
-	ctx context.Context, r *connect.Request[apiv1.CreateLinkRequest],
-) (*connect.Response[apiv1.CreateLinkResponse], error) {
-	if err := n.needVersion(ctx, sinceQuestions, r.Msg.GetQuestion() != nil, "links to questions"); err != nil {
-		return nil, err
+func conflict(text string) error {
+	rejection := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
+	if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
+		rejection.AddDetail(detail)
 	}
-	return n.FanfoldClient.CreateLink(ctx, r)
-}
-
-func (n *node) SetSchedule(ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
-	if err := CheckJob(ctx, n, &apiv1.Job{Options: r.Msg.GetSchedule().GetOptions()}); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.SetSchedule(ctx, r)
-}
-
-func (n *node) SetWebhook(ctx context.Context, r *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
-	source := r.Msg.GetSource()
-	if err := n.need(ctx, source.GetSignal() != "", "signals"); err != nil {
-		return nil, err
-	}
-	if err := CheckJob(ctx, n, &apiv1.Job{Options: source.GetOptions()}); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.SetWebhook(ctx, r)
-}
-
-func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
-	q := r.Msg
-	filtered := q.GetScheduled() || len(q.GetWhere()) > 0 || q.GetText() != "" || q.GetPartOf() != ""
-	if err := n.need(ctx, filtered, "lists of jobs by attribute, text, parent or start time"); err != nil {
-		return nil, err
-	}
-	filtered = q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors()
-	if err := n.needVersion(ctx, sinceJobFilters, filtered, "lists of jobs by queue, task, fairness key, time or errors"); err != nil {
-		return nil, err
-	}
-	filtered = q.GetError() != "" || q.GetFingerprint() != ""
-	if err := n.needVersion(ctx, sinceErrorFilters, filtered, "lists of jobs by error"); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.ListJobs(ctx, r)
-}
-
-func (n *node) StartRedrive(ctx context.Context, r *connect.Request[apiv1.StartRedriveRequest]) (*connect.Response[apiv1.StartRedriveResponse], error) {
-	if err := n.needVersion(ctx, sinceTopLevel, r.Msg.GetTopLevel(), "redrives of top-level jobs"); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.StartRedrive(ctx, r)
-}
-
-func (n *node) ReadValue(ctx context.Context, r *connect.Request[apiv1.ReadValueRequest]) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
-	if err := n.need(ctx, r.Msg.GetPartial() || r.Msg.GetGraph(), "reading partial results or a job's graph"); err != nil {
-		return nil, err
-	}
-	return n.FanfoldClient.ReadValue(ctx, r)
+	return rejection
 }

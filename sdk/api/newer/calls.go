@@ -1,0 +1,92 @@
+package newer
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Than takes a finished client, to which no interceptor can be added. So each call that has a field
+// to check is wrapped here. A test fails if one is missing.
+
+// checked makes a call if its request passes the checks.
+func checked[Q, R any](
+	ctx context.Context, n *node, r *connect.Request[Q], call func(context.Context, *connect.Request[Q]) (*R, error),
+) (*R, error) {
+	if err := n.check(ctx, any(r.Msg).(proto.Message)); err != nil {
+		return nil, err
+	}
+	return call(ctx, r)
+}
+
+func (n *node) SubmitJobs(
+	ctx context.Context, r *connect.Request[apiv1.SubmitJobsRequest],
+) (*connect.Response[apiv1.SubmitJobsResponse], error) {
+	for _, job := range r.Msg.GetJobs() {
+		if err := CheckJob(ctx, n, job); err != nil {
+			return nil, err
+		}
+	}
+	res, err := n.FanfoldClient.SubmitJobs(ctx, r)
+	if err == nil {
+		Explain(ctx, n, res.Msg.GetResults())
+	}
+	return res, err
+}
+
+func (n *node) CreateLink(
+	ctx context.Context, r *connect.Request[apiv1.CreateLinkRequest],
+) (*connect.Response[apiv1.CreateLinkResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.CreateLink)
+}
+
+func (n *node) ListJobs(
+	ctx context.Context, r *connect.Request[apiv1.ListJobsRequest],
+) (*connect.Response[apiv1.ListJobsResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.ListJobs)
+}
+
+func (n *node) PreviewRerun(
+	ctx context.Context, r *connect.Request[apiv1.PreviewRerunRequest],
+) (*connect.Response[apiv1.PreviewRerunResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.PreviewRerun)
+}
+
+func (n *node) ReadValue(
+	ctx context.Context, r *connect.Request[apiv1.ReadValueRequest],
+) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.ReadValue)
+}
+
+func (n *node) RetryJob(
+	ctx context.Context, r *connect.Request[apiv1.RetryJobRequest],
+) (*connect.Response[apiv1.RetryJobResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.RetryJob)
+}
+
+func (n *node) SendSignal(
+	ctx context.Context, r *connect.Request[apiv1.SendSignalRequest],
+) (*connect.Response[apiv1.SendSignalResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.SendSignal)
+}
+
+func (n *node) SetSchedule(
+	ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest],
+) (*connect.Response[apiv1.SetScheduleResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.SetSchedule)
+}
+
+func (n *node) SetWebhook(
+	ctx context.Context, r *connect.Request[apiv1.SetWebhookRequest],
+) (*connect.Response[apiv1.SetWebhookResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.SetWebhook)
+}
+
+func (n *node) StartRedrive(
+	ctx context.Context, r *connect.Request[apiv1.StartRedriveRequest],
+) (*connect.Response[apiv1.StartRedriveResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.StartRedrive)
+}
