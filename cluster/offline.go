@@ -97,7 +97,8 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	}
 	for _, p := range f.Peers {
 		if !nodeIDPattern.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
-			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
+			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores",
+				p.ID)
 		}
 	}
 	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {

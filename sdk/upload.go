@@ -30,7 +30,8 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 	case len(doc) <= wire.MaxInline:
 		return &apiv1.Value{Inline: doc}, nil
 	case len(doc) > wire.MaxValue:
-		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), wire.MaxValue)
+		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it",
+			ErrTooLarge, len(doc), wire.MaxValue)
 	}
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
 		for began := time.Now(); ; {

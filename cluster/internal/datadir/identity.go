@@ -75,7 +75,8 @@ func ReadIdentity(fs vfs.FS, dir string) (id Identity, found bool, err error) {
 		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", IdentityFile, dir, atomicfile.ErrCorrupt, err)
 	}
 	if id.Sum != 0 && id.Sum != id.Checksum() {
-		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w", IdentityFile, dir, atomicfile.Corruptf("checksum mismatch"))
+		return Identity{}, false, fmt.Errorf("cluster: %s in %s: %w",
+			IdentityFile, dir, atomicfile.Corruptf("checksum mismatch"))
 	}
 	if id.Format > IdentityFormat {
 		return Identity{}, false, &exit.Error{Code: exit.Version, Reason: fmt.Sprintf(

@@ -29,7 +29,8 @@ func Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	if _, unopened := errors.AsType[*os.PathError](err); unopened {
 		return nil, fmt.Errorf("cluster: lock the data directory: %w", err)
 	} else if err != nil {
-		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory", atomicfile.ErrInUse, dir, err)
+		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory",
+			atomicfile.ErrInUse, dir, err)
 	}
 	return lock, nil
 }

@@ -110,7 +110,8 @@ func (d *StateDir) Current() (c Current, err error) {
 		sum = c.sum()
 	}
 	if err != nil || c.Number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
-		return Current{}, fmt.Errorf("cluster: %s: %w", d.Join(CurrentFile), atomicfile.Corruptf("unexpected content %q", content))
+		return Current{}, fmt.Errorf("cluster: %s: %w",
+			d.Join(CurrentFile), atomicfile.Corruptf("unexpected content %q", content))
 	}
 	return c, nil
 }

@@ -27,7 +27,8 @@ func (m *Monitor) releaseBallast() {
 	if err != nil {
 		m.cfg.Logger.Warn("the disk is full, and the ballast file cannot be deleted", "error", err)
 	} else if released > 0 {
-		m.cfg.Logger.Warn("the disk is full; deleted the ballast file to make room for deleting jobs", "mib", released>>20)
+		m.cfg.Logger.Warn("the disk is full; deleted the ballast file to make room for deleting jobs",
+			"mib", released>>20)
 		m.measureDisk()
 	}
 }
@@ -51,7 +52,8 @@ func (m *Monitor) keepBallast(ctx context.Context) {
 		// The ballast must never be the reason why jobs are rejected.
 		err := diskguard.GrowBallast(m.cfg.DataDir, size, d.Free-min(d.Free, d.Reserve+d.Reserve/8))
 		if err != nil && !warned {
-			m.cfg.Logger.Warn("cannot write the ballast file; the node may be unable to start on a full disk", "error", err)
+			m.cfg.Logger.Warn("cannot write the ballast file; the node may be unable to start on a full disk",
+				"error", err)
 		}
 		warned = err != nil
 	}

@@ -70,8 +70,15 @@ func TestBallast_GrowsWithTheData(t *testing.T) {
 		freeMiB, dataMiB uint64
 		inMemory         bool
 		wantMiB          uint64
-	}{{50_000, 0, false, 4}, {50_000, 30, false, 32}, {50_000, 9000, false, 256}, {50_000, 9000, true, 4}, {2000, 9000, true, 256}} {
-		if got := ballastSize(&Sample{Free: c.freeMiB << 20, Reserve: 1 << 30}, c.dataMiB<<20, c.inMemory); got != c.wantMiB<<20 {
+	}{
+		{freeMiB: 50_000, dataMiB: 0, inMemory: false, wantMiB: 4},
+		{freeMiB: 50_000, dataMiB: 30, inMemory: false, wantMiB: 32},
+		{freeMiB: 50_000, dataMiB: 9000, inMemory: false, wantMiB: 256},
+		{freeMiB: 50_000, dataMiB: 9000, inMemory: true, wantMiB: 4},
+		{freeMiB: 2000, dataMiB: 9000, inMemory: true, wantMiB: 256},
+	} {
+		disk := &Sample{Free: c.freeMiB << 20, Reserve: 1 << 30}
+		if got := ballastSize(disk, c.dataMiB<<20, c.inMemory); got != c.wantMiB<<20 {
 			t.Errorf("%+v: %d bytes", c, got)
 		}
 	}

@@ -55,7 +55,8 @@ func (p Pauser) update(ctx context.Context, e *engine.Engine, led time.Duration)
 	}
 	if machine.DiskPausedMS() == 0 {
 		if r := m.refusalAt(pauseLevel); r != nil && e.SetDiskPause(ctx, true) == nil {
-			m.cfg.Logger.Warn("dispatch, child jobs and scheduled runs are paused until the disks have room", "cause", r.Message)
+			m.cfg.Logger.Warn("dispatch, child jobs and scheduled runs are paused until the disks have room",
+				"cause", r.Message)
 		}
 		return
 	}

@@ -33,7 +33,8 @@ func (m *Monitor) reclaimSpace(ctx context.Context) {
 			free, urgent = d.Free, d.Free < 2*d.Reserve
 		}
 		err := m.host.Machine().Reclaim(ctx, free, urgent)
-		if err != nil && ctx.Err() == nil && !errors.Is(err, pebble.ErrClosed) && time.Since(warned) > reclaimWarnInterval {
+		stopping := ctx.Err() != nil || errors.Is(err, pebble.ErrClosed)
+		if err != nil && !stopping && time.Since(warned) > reclaimWarnInterval {
 			warned = time.Now()
 			m.cfg.Logger.Warn("cannot reclaim all disk space of deleted jobs; will retry", "error", err.Error())
 		}

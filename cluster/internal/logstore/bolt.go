@@ -86,7 +86,8 @@ func openBolt(path string, mmapBytes int, readOnly bool) (store *raftboltdb.Bolt
 		return err
 	})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node its own directory", atomicfile.ErrInUse, path)
+		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node its own directory",
+			atomicfile.ErrInUse, path)
 	}
 	if err != nil {
 		return store, fmt.Errorf("cluster: open %s: %w", path, err)

@@ -182,7 +182,9 @@ func (repo *Repository) verifyKey(ctx context.Context, name string, kind backup.
 
 // Read passes a file's header and decoded content to take. A failure of the store is never reported
 // as corruption.
-func (repo *Repository) Read(ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error) error {
+func (repo *Repository) Read(
+	ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error,
+) error {
 	err := repo.read(ctx, name, func(f io.Reader) error {
 		h, content, err := kind.NewReader(f, repo.Key)
 		if err != nil {

@@ -157,7 +157,8 @@ func (repo *Repository) Choose(ctx context.Context, s Selection) (string, error)
 	}
 	repo.warnOfUnreadable(all)
 	if err := repo.mixed(all); err != nil && s.Cluster == "" {
-		repo.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID", err, chosen.Cluster)
+		repo.Note("warning: %v; using the newest backup, of cluster %s, unless you set --cluster ID",
+			err, chosen.Cluster)
 	}
 	for _, b := range slices.Backward(candidates) {
 		if b.Cluster == chosen.Cluster && chosen.Index > 0 && b.Index > chosen.Index {

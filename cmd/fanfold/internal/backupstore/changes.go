@@ -34,7 +34,8 @@ func (repo *Repository) segments(ctx context.Context, cluster string) (all []seg
 			return nil, err
 		}
 		var p segment
-		if _, err := fmt.Sscanf(f.Name, changesDir+"%32s-%d-%d", &p.cluster, &p.first, &p.last); err == nil && p.name() == f.Name {
+		if _, err := fmt.Sscanf(f.Name, changesDir+"%32s-%d-%d",
+			&p.cluster, &p.first, &p.last); err == nil && p.name() == f.Name {
 			all = append(all, p)
 		}
 	}
@@ -78,7 +79,9 @@ func (repo *Repository) readChanges(
 // them if that is zero. It returns the point in time that the state has reached. Missing or damaged
 // entries are an error whose hint says how to restore without them, so that data is never lost
 // silently.
-func (repo *Repository) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
+func (repo *Repository) Replay(
+	ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time,
+) (reached time.Time, err error) {
 	reached = base.Taken
 	segments, err := repo.segments(ctx, m.ClusterID())
 	if err != nil {
@@ -94,7 +97,8 @@ func (repo *Repository) Replay(ctx context.Context, m *fsm.Machine, base backup.
 			return reached, err
 		}
 		if p.first > at+1 {
-			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, repo.Path(changesDir))
+			err = fmt.Errorf("the changes for entries %d to %d are missing from %s",
+				at+1, p.first-1, repo.Path(changesDir))
 		}
 		// A segment can be older than the backup and still continue it, if that is of a lagging
 		// node.
@@ -108,7 +112,8 @@ func (repo *Repository) Replay(ctx context.Context, m *fsm.Machine, base backup.
 		case err != nil && !until.IsZero() && !reached.Before(until):
 			return reached, nil
 		case err != nil:
-			return reached, exit.With(exit.Corruption, "--until "+reached.Format(time.RFC3339Nano)+" restores everything before them", err)
+			return reached, exit.With(exit.Corruption, "--until "+reached.Format(time.RFC3339Nano)+" restores everything before them",
+				err)
 		}
 		for _, c := range all[at+1-p.first:] {
 			if !until.IsZero() && c.At.After(until) {

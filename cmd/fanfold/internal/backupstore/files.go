@@ -180,7 +180,8 @@ var errVanished = errors.New("the file is gone")
 func (repo *Repository) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
 		if err := repo.verifyKey(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
-			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
+			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w",
+				err)
 		} else if transient(err) {
 			return err
 		} else if !errors.Is(err, backup.ErrDamaged) { // which says nothing about the key

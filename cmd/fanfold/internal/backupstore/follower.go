@@ -243,7 +243,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.restorable())
 	cut := errors.Is(err, api.ErrLogCut)
 	if cut {
-		f.Repository.Note("the nodes no longer have entry %d: later changes are not protected until the next full backup completes", f.at+1)
+		f.Repository.Note("the nodes no longer have entry %d: "+
+			"later changes are not protected until the next full backup completes", f.at+1)
 		now, _, err = f.From.Changes(ctx, "", 0, false)
 	}
 	if err != nil {
@@ -263,7 +264,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if f.owner != "" && now.Cluster != f.owner {
 		return false, exit.With(exit.Conflict, "if its nodes have lost their data, recover with `fanfold restore`; a "+
 			"new or restored cluster needs its own backup directory",
-			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s", f.Repository.Path(""), f.owner, now.Cluster))
+			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s",
+				f.Repository.Path(""), f.owner, now.Cluster))
 	}
 	if cut || f.cluster == "" {
 		f.owner, f.cluster = now.Cluster, now.Cluster

@@ -147,7 +147,8 @@ func (repo *Repository) noteSpared(p pruning) {
 			repo.Path(""), p.archived)
 	}
 	if p.damaged > 0 {
-		repo.Note("files in %s without a valid backup header are not deleted automatically: %d", repo.Path(""), p.damaged)
+		repo.Note("files in %s without a valid backup header are not deleted automatically: %d",
+			repo.Path(""), p.damaged)
 	}
 	if p.pinned != nil {
 		repo.Note("%s is not deleted automatically, and keeps all later changes and job files: "+
