@@ -33,12 +33,15 @@ const layers = `
 	sdk/api/v1                          <  sdk/api/errorinfo
 	sdk/api/mrstats, sdk/api/errorinfo  <  cluster
 	sdk/api/mrstats, sdk/api/errorinfo  <  sdk
+	sdk/api/v1/apiv1connect             <  sdk/api/newer
+	sdk/api/newer                       <  cluster
+	sdk/api/newer                       <  sdk
 	sdk/api/storefiles                  <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
-	sdk, cluster                        <  cluster/internal/operator
+	sdk, cluster                        <  cluster/internal/operatortest
 	fsm, dag/fuzz                       <  fsm/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk, sdk/embedded                   <  docs/examples
@@ -54,7 +57,7 @@ var kernelOrder = [][]string{
 	{"fsm/internal/meta"},
 	{"fsm/internal/window"},
 	{"fsm/internal/meter"},
-	{"fsm/internal/pool", "fsm/internal/trial"},
+	{"fsm/internal/pool", "fsm/internal/isolation"},
 	{"fsm/internal/dispatch", "fsm/internal/job"},
 	{"fsm/internal/txn"},
 	{"fsm/internal/payload", "fsm/internal/uncertain"},
