@@ -118,7 +118,7 @@ func (w *effectsWalk) function(j *job.Job, i uint32, action dag.RerunAction) {
 		case e.Kind == job.EntryStep:
 			newKey := action != dag.RerunResume || becameCall(h, n)
 			if newKey && !compensated[n] {
-				w.repeatsEntry(j, n, e, byRewindAlone)
+				w.repeatsEntry(j, n, e, len(w.cuts) > 0) // a rewind normally keeps the key of a failed step
 			}
 		case e.Kind == job.EntryCall:
 			w.removedCall(j, at, e, compensated[n], byRewindAlone)
@@ -179,13 +179,13 @@ func (w *effectsWalk) keptEntry(at record.TaskRef, e *job.Entry, keep uint64) {
 
 // repeatsEntry notes a removed step or call that nothing has compensated, and reports whether it did.
 // One that has not succeeded counts only against a rewind: to try it again is the purpose of a retry.
-func (w *effectsWalk) repeatsEntry(j *job.Job, n uint64, e *job.Entry, byRewindAlone bool) bool {
+func (w *effectsWalk) repeatsEntry(j *job.Job, n uint64, e *job.Entry, byRewind bool) bool {
 	switch {
 	case e.Kind == job.EntryStep && e.Name == "now": // durable.Now
 		return false
 	case succeeded(e):
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
-	case byRewindAlone:
+	case byRewind:
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", may have had an effect"))
 	default:
 		return false

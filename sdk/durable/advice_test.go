@@ -228,3 +228,21 @@ func TestAdvice_NamesWhatACompensationHasLeftInEffect(t *testing.T) {
 		}
 	})
 }
+
+func TestAdvice_WithholdsARewindThatGivesAFailedStepANewKey(t *testing.T) {
+	inHotel(t, func(h *hotel) {
+		f := durable.Define("f", func(ctx context.Context, in string) (float64, error) {
+			_, err := durable.Step(ctx, "wire", func(ctx context.Context) (float64, error) {
+				return h.reserve(ctx, "lose")
+			})
+			_, _ = durable.Call(ctx, h.book, in)
+			return 0, err
+		}, sdk.NoRetry())
+		h.serve(f, h.book)
+		job := submit(h.world, f, "ok")
+		wantFailure(h.world, job)
+		plan := ask(h.world, apiv1connect.FanfoldClient.PreviewRerun,
+			&apiv1.PreviewRerunRequest{Id: job.ID(), RetryFrom: "wire"})
+		h.wantMention("the dry run", plan, "unsafe_rewind", "step wire (entry 1, may have had an effect)")
+	})
+}

@@ -11,9 +11,9 @@ import (
 // encoded as before.
 func hasNewerMethod(t reflect.Type, decoding bool) bool {
 	if !structfield.RewrittenJSON || t.Kind() == reflect.Interface {
-return false
-}
-if t == jsonNumberType || t == reflect.PointerTo(jsonNumberType) {
+		return false
+	}
+	if t == jsonNumberType || t == reflect.PointerTo(jsonNumberType) {
 		return false
 	}
 	if t.Kind() != reflect.Pointer {
