@@ -21,10 +21,11 @@ import (
 // leadership transfers, with logs so short that snapshots are sent constantly. In the end every
 // acknowledged job must be on every node, all states must be equal, and no log may have a gap.
 //
-// It runs two fixed seeds, or eight if FANFOLD_TEST_NIGHTLY is set. FANFOLD_CHAOS_SEEDS overrides the
-// number of seeds, and FANFOLD_CHAOS_SEED the first one.
+// It runs one fixed seed, two with the tag full, and eight if FANFOLD_TEST_NIGHTLY is set.
+// FANFOLD_CHAOS_SEEDS overrides the number of seeds, and FANFOLD_CHAOS_SEED the first one.
 func TestChaos(t *testing.T) {
-	usual, from := 2, 5
+	usual := testrun.Sized(1, 2)
+	from := 5
 	// -short is for the race detector, under which some seeds take minutes.
 	if testrun.Nightly() && !testing.Short() {
 		usual, from = 8, 1

@@ -5,11 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // A skewed clock does not move the cluster's time, and every node reports it, even if it is the
 // leader's from the start of its term.
 func TestClocks_ASkewedClockIsIgnoredAndReported(t *testing.T) {
+	testrun.Slow(t)
 	for _, off := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			ids := []string{"n1", "n2", "n3"}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
@@ -121,6 +122,7 @@ func (w *world) delivery(n *testNode, id string) *fsm.DeliveryView {
 // Deliveries honor backoff, Retry-After and status 410, in virtual time. The three-day limit is
 // tested by fsm.TestReportDelivery_IsTriedForThreeDaysAndThenGivenUp.
 func TestEgress_BacksOffAndHearsTheReceiver(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var mu sync.Mutex // guards status and after

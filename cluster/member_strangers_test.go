@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // growAndLoseFirstDisk grows a cluster from n1, which has neither Peers nor Join, and then takes n1's disk.
@@ -58,6 +59,7 @@ func TestStrangers_TheFirstNodeIsUnreadyAndTheMembersKeepRunning(t *testing.T) {
 }
 
 func TestStrangers_AFirstNodeThatIsCalledAtOnceNeitherVotesNorServes(t *testing.T) {
+	testrun.Slow(t)
 	inWiredWorlds(t, nil, func(t *testing.T, w *wiredWorld) {
 		cluster, job := w.growAndLoseFirstDisk()
 		for _, peers := range [][]Peer{nil, {w.peer("n1")}} {

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"google.golang.org/protobuf/proto"
@@ -313,6 +314,7 @@ func TestTokens_ANodeWithoutALeaderDoesNotCallOneInvalid(t *testing.T) {
 }
 
 func TestTokens_TheFirstEndsTheStreamsWithoutOne(t *testing.T) {
+	testrun.Slow(t)
 	t.Parallel()
 	w := newServerWorld(t)
 	id := w.submit(w.client, "1")

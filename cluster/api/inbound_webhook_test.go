@@ -22,6 +22,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/inbound"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
@@ -434,6 +435,7 @@ func TestHooks_EventFilter(t *testing.T) {
 }
 
 func TestHooks_AGitHubSourceTakesGitHubsLargestMessage(t *testing.T) {
+	testrun.Slow(t)
 	w := newServerWorld(t)
 	w.setSource("gh", fsm.SchemeGitHub, hookSecret)
 	for _, c := range []struct{ bytes, status int }{{25_000_000, http.StatusAccepted},

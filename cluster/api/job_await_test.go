@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -267,6 +268,7 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 
 // The queue's retention is one millisecond, so most jobs are purged before they are read.
 func TestAwaitJobs_WhoWaitsHearsTheEndOfAPurgedJob(t *testing.T) {
+	testrun.Slow(t)
 	w := newServerWorld(t)
 	if _, err := w.client.SetQueue(t.Context(), connect.NewRequest(&apiv1.SetQueueRequest{Name: &apiv1.QueueName{Queue: "default"},
 		Settings: &apiv1.QueueSettings{Canceled: &apiv1.Retention{AgeMs: 1}}})); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // wide returns a graph of independent steps, each of which add defines.
@@ -31,6 +32,7 @@ func plainStep(b *dag.Builder, name string) { b.Task(name, dag.Step{Task: "t", I
 // When many large jobs start, are canceled with their batch, or expire at the same moment, the work
 // is spread over several entries.
 func TestBudget_LargeJobsAtOnce(t *testing.T) {
+	testrun.Slow(t)
 	const jobs, steps = 20, 1000
 	l := fsmtest.NewLoad(t)
 	b := &fsmpb.CreateBatch{Batch: fsmtest.NewBatch(t, "B").Batch, Namespace: "default"}

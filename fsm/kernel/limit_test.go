@@ -30,7 +30,7 @@ const (
 // TestLimits_AreNeverExceededInAnyWindow checks guarantee 10 against the start times of all
 // attempts, across clock jumps, lost workers, restarts and restores.
 func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
-	testrun.CheckN(t, 20, func(rt *rapid.T) {
+	testrun.CheckN(t, testrun.Sized(5, 20), func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		l := fsmtest.DrawLimit(rt)

@@ -73,7 +73,7 @@ func (d *lockstep) maybeFlush(t *rapid.T) {
 // caches, implements docs/internals/scheduling.md. It compares every grant, in order, across random
 // commands, clock jumps, restarts and snapshot restores.
 func TestMatch_DispatchAgreesWithTheNaiveModel(t *testing.T) {
-	testrun.CheckN(t, 20, func(rt *rapid.T) {
+	testrun.CheckN(t, testrun.Sized(5, 20), func(rt *rapid.T) {
 		d := &lockstep{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
 		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)

@@ -77,6 +77,7 @@ func (s *storedJobs) reclaim(t *testing.T, urgent bool) (stored, kept uint64, er
 }
 
 func TestReclaim_ReturnsTheSpaceOfPurgedJobs(t *testing.T) {
+	testrun.Slow(t)
 	for _, c := range []struct {
 		name               string
 		inputBytes, tenths int
@@ -100,6 +101,7 @@ func TestReclaim_ReturnsTheSpaceOfPurgedJobs(t *testing.T) {
 }
 
 func TestReclaim_RewritesMostlyLiveDataOnlyWhenUrgent(t *testing.T) {
+	testrun.Slow(t)
 	s := newStoredJobs(t, 20_000)
 	s.free.Store(32 << 20)
 	writes := s.M.TableWrites()
@@ -117,6 +119,7 @@ func TestReclaim_RewritesMostlyLiveDataOnlyWhenUrgent(t *testing.T) {
 
 // A fatal error of the store would panic here.
 func TestReclaim_ACompactionWithoutRoomIsAbortedAndRetried(t *testing.T) {
+	testrun.Slow(t)
 	s := newStoredJobs(t, 20_000)
 	s.purge(3)
 	s.free.Store(100 << 10)
@@ -130,6 +133,7 @@ func TestReclaim_ACompactionWithoutRoomIsAbortedAndRetried(t *testing.T) {
 }
 
 func TestReclaim_BoundsTheScansOfContinueAsNewWithAMap(t *testing.T) {
+	testrun.Slow(t)
 	const items, runs = 50, 600
 	w := &workload{Harness: fsmtest.NewHarness(t)}
 	w.M.Opts.CheckInvariants = false

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
@@ -44,18 +45,24 @@ func TestVersion_OldLogsLeadToTheSameState(t *testing.T) {
 		t.Errorf("record the archive of version %d, and raise lastClosedVersion", lastClosedVersion+1)
 	}
 	for version := meta.Version1; version <= lastClosedVersion; version++ {
-		t.Run(fmt.Sprint(version), func(t *testing.T) { replayOld(t, fmt.Sprintf("testdata/logs/version%d.zip", version)) })
+		t.Run(fmt.Sprint(version), func(t *testing.T) {
+			replayOld(t, fmt.Sprintf("testdata/logs/version%d.zip", version), testrun.Sized(1, 5))
+		})
 	}
 }
 
-func replayOld(t *testing.T, archive string) {
+// replayOld replays the given number of fifths of the histories in an archive.
+func replayOld(t *testing.T, archive string, fifths int) {
 	logs, err := zip.OpenReader(archive)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer logs.Close()
 	hashes := 0
-	for _, file := range logs.File {
+	for i, file := range logs.File {
+		if i%5 >= fifths {
+			continue
+		}
 		t.Run(file.Name, func(t *testing.T) {
 			r, err := file.Open()
 			if err != nil {

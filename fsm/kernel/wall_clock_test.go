@@ -160,7 +160,7 @@ func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
 // the schedule remembers its past runs. No scheduled time may get two jobs, and each one that the
 // clock passes normally must get one.
 func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
-	testrun.CheckN(t, 20, func(rt *rapid.T) {
+	testrun.CheckN(t, testrun.Sized(5, 20), func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		h := s.H
 		defer func() { s.H.M.Close() }()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -48,10 +49,8 @@ func before(task string, f func()) sdk.WorkerConfig {
 	}}}
 }
 
-func TestMapReduce_RecomputesLostMapOutput(t *testing.T) { recomputesLostMapOutput(t, quick) }
-
-func recomputesLostMapOutput(t *testing.T, e effort) {
-	text, want := some(pick(e, 300, 5000))
+func TestMapReduce_RecomputesLostMapOutput(t *testing.T) {
+	text, want := some(testrun.Sized(300, 5000))
 	for name, harm := range map[string]func(path string, data []byte) error{
 		"deleted":   func(path string, _ []byte) error { return os.Remove(path) },
 		"cut short": func(path string, data []byte) error { return os.WriteFile(path, data[:len(data)/2], 0o644) },
@@ -64,7 +63,7 @@ func recomputesLostMapOutput(t *testing.T, e effort) {
 		t.Run(name, func(t *testing.T) {
 			dir := store(t)
 			source := data.Lines(filepath.Join(texts(t, map[string]string{"a": text}), "a"))
-			source.SplitBytes = pick[int64](e, 2500, 20_000)
+			source.SplitBytes = testrun.Sized[int64](2500, 20_000)
 			harmed := 0
 			table, err := run(t, words, source, before("words.reduce", func() {
 				for _, path := range filesBelow(t, dir) {

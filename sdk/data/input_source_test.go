@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -37,12 +38,10 @@ func read[In any](t *testing.T, source data.Source[In]) map[string]int {
 	return rowsOf(t, sdktest.Run(t, seen[In](), source))
 }
 
-func TestLines_AreTheSameWhateverTheFileIs(t *testing.T) { linesAreTheSame(t, quick) }
-
-func linesAreTheSame(t *testing.T, e effort) {
+func TestLines_AreTheSameWhateverTheFileIs(t *testing.T) {
 	var text strings.Builder
 	want := map[string]int{`""`: 1}
-	for i := range pick(e, 60, 2000) {
+	for i := range testrun.Sized(60, 2000) {
 		line := strings.Repeat("é", i%90) + fmt.Sprint(i)
 		want[`"`+line+`"`] = 1
 		text.WriteString(line + "\n")
@@ -72,7 +71,7 @@ func linesAreTheSame(t *testing.T, e effort) {
 		"plain": plain, "windows": "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"), "a.gz": gz.String(), "a.zst": zst.String(),
 	})
 	for _, name := range []string{"plain", "windows", "a.gz", "a.zst"} {
-		for _, size := range pick(e, []int64{1, 777}, []int64{0, 1, 777, 10_000}) {
+		for _, size := range testrun.Sized([]int64{1, 777}, []int64{0, 1, 777, 10_000}) {
 			if size == 1 && name != "plain" {
 				continue
 			}

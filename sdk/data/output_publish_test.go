@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -79,13 +80,11 @@ func (s watchedStore) List(ctx context.Context, prefix string) iter.Seq2[data.En
 	return s.Store.List(ctx, prefix)
 }
 
-func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture(t *testing.T) { neverReadsAMixture(t, quick) }
-
-func neverReadsAMixture(t *testing.T, e effort) {
+func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture(t *testing.T) {
 	onSite(t, func(s site) {
 		_, old := finished(s, editions, data.List("old", "old", "old"))
 		_, next := finished(s, editions, data.List("new", "new"))
-		for _, by := range pick(e, [][]string{nil}, [][]string{nil, {"Day"}}) {
+		for _, by := range testrun.Sized([][]string{nil}, [][]string{nil, {"Day"}}) {
 			var left atomic.Int64
 			out := watchStore(s.TempDir(), func(operation, _ string) error {
 				if operation == "change" && left.Add(-1) < 0 {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -131,12 +132,10 @@ func TestWritten_ToAFolderThatWorkersDoNotShareFails(t *testing.T) {
 	})
 }
 
-func TestPartitions_AreAsManyAsWereAskedFor(t *testing.T) { partitionsAreAsAsked(t, quick) }
-
-func partitionsAreAsAsked(t *testing.T, e effort) {
+func TestPartitions_AreAsManyAsWereAskedFor(t *testing.T) {
 	store(t)
-	text, want := some(pick(e, 1200, 12000))
-	for _, n := range pick(e, []int{1, 5}, []int{1, 5, 256}) {
+	text, want := some(testrun.Sized(1200, 12000))
+	for _, n := range testrun.Sized([]int{1, 5}, []int{1, 5, 256}) {
 		table := sdktest.Run(t, words.Partitions(n), data.Lines(texts(t, map[string]string{"a": text})))
 		if got := rowsOf(t, table); len(table.Parts) != n || !maps.Equal(got, want) {
 			t.Errorf("%d partitions with %d rows, want %d with %d", len(table.Parts), len(got), n, len(want))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -61,33 +62,29 @@ func oddLines(n int) string {
 	return b.String()
 }
 
-func TestStreaming_SortsAsSortDoes(t *testing.T) { sortsAsSortDoes(t, quick) }
-
-func sortsAsSortDoes(t *testing.T, e effort) {
+func TestStreaming_SortsAsSortDoes(t *testing.T) {
 	store(t)
-	text := oddLines(pick(e, 400, 5000)) + strings.Repeat("x", 300_000) + "\nno end"
+	text := oddLines(testrun.Sized(400, 5000)) + strings.Repeat("x", 300_000) + "\nno end"
 	for _, test := range []struct {
 		numeric []int
 		args    []string
 	}{{nil, nil}, {[]int{1}, []string{"-k1,1n"}}, {[]int{2}, []string{"-k1,1", "-k2,2n"}}, {[]int{3, 1}, []string{"-k1,1n", "-k2,2", "-k3,3n"}}} {
-		got := streamed(t, data.Pipeline{Numeric: test.numeric}, text, pick[int64](e, 200_000, 50_000))
+		got := streamed(t, data.Pipeline{Numeric: test.numeric}, text, testrun.Sized[int64](200_000, 50_000))
 		if diff := cmp.Diff(systemSort(t, text, test.args...), got); diff != "" {
 			t.Errorf("sort %v (-want +got):\n%.2000s", test.args, diff)
 		}
 	}
 	short := "b\r\n\n\na\rc\nccc\ndd\n"
-	for _, size := range pick(e, []int64{3}, []int64{1, 2, 3, 4, 5, 6, 7, 8}) {
+	for _, size := range testrun.Sized([]int64{3}, []int64{1, 2, 3, 4, 5, 6, 7, 8}) {
 		if got := streamed(t, data.Pipeline{}, short, size); got != "\n\na\rc\nb\r\nccc\ndd\n" {
 			t.Errorf("splits of %d bytes: %q", size, got)
 		}
 	}
 }
 
-func TestStreaming_KeepsKeysInOnePartition(t *testing.T) { keepsKeysInOnePartition(t, quick) }
-
-func keepsKeysInOnePartition(t *testing.T, e effort) {
+func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
 	store(t)
-	text := oddLines(pick(e, 900, 3000))
+	text := oddLines(testrun.Sized(900, 3000))
 	tagged := data.Stage{Filter: func(ctx context.Context, in io.Reader, out io.Writer) error {
 		all, err := io.ReadAll(in)
 		if lines := strings.Split(strings.TrimSuffix(string(all), "\n"), "\n"); !slices.IsSorted(lines) {
@@ -118,16 +115,14 @@ func keepsKeysInOnePartition(t *testing.T, e effort) {
 	}
 }
 
-func TestStreaming_CountsAndSumsExactly(t *testing.T) { countsAndSumsExactly(t, quick) }
-
-func countsAndSumsExactly(t *testing.T, e effort) {
+func TestStreaming_CountsAndSumsExactly(t *testing.T) {
 	store(t)
 	numbers := []string{"1", "-2", "0.1", "0.20", "-0.003", "9223372036854775807", "-922337203685477580", "999999999999999999",
 		"1e+06", "2.5E-7", "+4", " 5\r", "1e30"}
 	random, sums, counts := rand.New(rand.NewPCG(3, 4)), map[string]*big.Rat{}, map[string]int{}
 	var text strings.Builder
-	for range pick(e, 600, 3000) {
-		key, number := fmt.Sprint("k", random.IntN(pick(e, 180, 900))), numbers[random.IntN(len(numbers))]
+	for range testrun.Sized(600, 3000) {
+		key, number := fmt.Sprint("k", random.IntN(testrun.Sized(180, 900))), numbers[random.IntN(len(numbers))]
 		fmt.Fprintf(&text, "%s\t%s\n", key, number)
 		n, _ := new(big.Rat).SetString(strings.TrimSpace(number))
 		if counts[key]++; sums[key] != nil {
@@ -163,7 +158,7 @@ func countsAndSumsExactly(t *testing.T, e effort) {
 		}
 	}
 	invalid := []string{"k", "k\t", "k\tx", "k\t1\t2", "k\tNaN", "k\t1e999", "k\t1,5"}
-	for _, bad := range pick(e, invalid[:1], invalid) {
+	for _, bad := range testrun.Sized(invalid[:1], invalid) {
 		_, err := sdktest.Try(t, streaming(data.Pipeline{Reducer: sum}), data.Lines(texts(t, map[string]string{"a": bad})))
 		if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%q", bad)) {
 			t.Errorf("the sum of %q: %v", bad, err)

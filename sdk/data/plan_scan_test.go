@@ -26,9 +26,7 @@ func skewOf(table data.Stored, partitions int) (skew float64) {
 	return skew
 }
 
-func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) { balancesASort(t, quick) }
-
-func balancesASort(t *testing.T, e effort) {
+func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
 	dir := store(t)
 	sorted := data.Sort("sorted", func(ctx context.Context, line string, emit func(string, int)) error {
 		if sdk.Info(ctx).Step == "plan" {
@@ -55,7 +53,7 @@ func balancesASort(t *testing.T, e effort) {
 		"filtered":   {"a": strings.ReplaceAll(lines(0, 1000, 1, 0), "\n", strings.Repeat("\n", 300))},
 		"mixed":      {"a.gz": packed.String(), "b": lines(100_000, 10_000, 7919, 100)},
 	}
-	if e == quick {
+	if sample := testrun.Sized(true, false); sample {
 		delete(cases, "compressed")
 		delete(cases, "filtered")
 	} else if testrun.Nightly() {

@@ -173,12 +173,10 @@ func randomThings(t *testing.T, r *rand.Rand, n int) (rows []thingRow, _ data.So
 	return rows, data.JSONLines[thingRow](texts(t, map[string]string{"a": text.String()}))
 }
 
-func TestRandomPipelines_EqualPlainGo(t *testing.T) { pipelinesEqualPlainGo(t, quick) }
-
-func pipelinesEqualPlainGo(t *testing.T, e effort) {
+func TestRandomPipelines_EqualPlainGo(t *testing.T) {
 	store(t)
-	seeds := pick[uint64](e, 1, 2)
-	if testrun.Nightly() && e == thorough {
+	seeds := testrun.Sized[uint64](1, 2)
+	if testrun.Nightly() {
 		seeds = 20
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -67,11 +68,9 @@ func TestReuse_AFileThatGrowsIsMappedAtItsEnd(t *testing.T) {
 	}
 }
 
-func TestReuse_OfASort(t *testing.T) { reusesASort(t, quick) }
-
-func reusesASort(t *testing.T, e effort) {
+func TestReuse_OfASort(t *testing.T) {
 	store(t)
-	dir, want := books(t, pick(e, 15, 60), 1)
+	dir, want := books(t, testrun.Sized(15, 60), 1)
 	var lines atomic.Int64
 	order := data.Sort("lines", func(_ context.Context, line string, emit func(string, int)) error {
 		lines.Add(1)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -59,9 +60,7 @@ func (in *inbox) taken() (texts []string) {
 	return texts
 }
 
-func TestWatch_EachFileHasOneJobWhoeverDies(t *testing.T) { eachFileHasOneJob(t, quick) }
-
-func eachFileHasOneJob(t *testing.T, e effort) {
+func TestWatch_EachFileHasOneJobWhoeverDies(t *testing.T) {
 	dir := texts(t, map[string]string{"old.txt": "there before", "other.md": "no match", ".hidden.txt": "no match"})
 	put := func(name, text string) {
 		t.Helper()
@@ -73,7 +72,7 @@ func eachFileHasOneJob(t *testing.T, e effort) {
 		c := sdktest.NewCluster(t, 3)
 		in := newInbox()
 		first := c.StartWorker(sdk.WorkerConfig{}, in.take, in.watch(c.Client()))
-		every := sdk.Schedule{Name: "inbox", Every: pick(e, 25*time.Second, 10*time.Second)}
+		every := sdk.Schedule{Name: "inbox", Every: testrun.Sized(25*time.Second, 10*time.Second)}
 		if err := in.watch(c.Client()).Schedule(t.Context(), c.Client(), data.Files(filepath.Join(dir, "*.txt")), every); err != nil {
 			t.Fatal(err)
 		}

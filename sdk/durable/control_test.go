@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
@@ -265,6 +266,7 @@ func TestCall_ByNameIsCompensatedToo(t *testing.T) {
 }
 
 func TestStart_AtTheLimitContinuesWhenAnyCallEnds(t *testing.T) {
+	testrun.Slow(t)
 	inWorld(t, func(w *world) {
 		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
 			for i := range 1000 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -35,6 +36,7 @@ func TestRequest_WaitsWithoutASlot(t *testing.T) {
 }
 
 func TestSend_HappensOnceDespiteACrash(t *testing.T) {
+	testrun.Slow(t)
 	entity := account(durable.Define[int, int], deposit)
 	pay := sdk.NewTask("pay", func(ctx context.Context, n int) (int, error) {
 		return 0, deposit.Send(ctx, sdk.ClientOf(ctx), sdk.ToUnique("account", "a"), n, sdk.SignalKey(sdk.Key(ctx)))

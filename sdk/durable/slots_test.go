@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
@@ -30,6 +31,7 @@ func (g *gauge) enter() (leave func()) {
 
 // Short functions turn prefetch on. The slow ones after them then find their slots taken.
 func TestStep_LendsItsSlotButNeverRunsWithoutOne(t *testing.T) {
+	testrun.Slow(t)
 	inWorld(t, func(w *world) {
 		const slots, short, slow, steps = 2, 100, 12, 3
 		var inFunction, inStep gauge

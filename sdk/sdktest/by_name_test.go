@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -72,6 +73,7 @@ func releaseOf(t *testing.T, c *sdk.Client, id string) string {
 }
 
 func TestByName_RunsTheNewestReleaseThatHasAWorker(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, random := sdktest.NewCluster(t, 3), rand.New(rand.NewPCG(1, 2))
 		workers := map[string][]*sdktest.Worker{}

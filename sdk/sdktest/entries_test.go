@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -95,6 +96,7 @@ func TestEntries_AMapOfAMillionIsMadeByOne(t *testing.T) {
 
 // TestEntries_ShortItemsShareTheirReports: a report of its own costs an item 60 bytes of the log.
 func TestEntries_ShortItemsShareTheirReports(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const items = 20_000
 		c := sdktest.NewCluster(t, 1)

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -146,6 +147,7 @@ func TestFunctions_TenTimesTheStepsCostAtMostTwelveTimesAsMuch(t *testing.T) {
 // A function that starts more calls than may run at once is held back, and one that records too
 // much fails with advice.
 func TestFunctions_Limits(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		same := sdk.NewTask("same", func(_ context.Context, n int) (int, error) { return n, nil })
 		wide := durable.Define("wide", func(ctx context.Context, n int) (sum int, _ error) {

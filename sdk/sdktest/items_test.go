@@ -8,12 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
 // TestEach_ShortItemsTravelTogetherWhateverFails: the leader dies twice, connections break, a worker is gone, and some items fail at first.
 func TestEach_ShortItemsTravelTogetherWhateverFails(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		items := sdktest.Sized(2_000, 4_000)
 		faultEvery := items * 7 / 40

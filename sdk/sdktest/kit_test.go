@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -135,6 +136,7 @@ func bank(idempotentCharge, idempotentRefund bool) func() sdktest.Scenario[int] 
 }
 
 func TestExplore_FindsAndReplaysBugs(t *testing.T) {
+	testrun.Slow(t)
 	for _, c := range []struct {
 		name  string
 		flow  *sdk.Workflow[int, int]

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -20,6 +21,7 @@ type span struct{ began, ended int64 }
 // random while a rate limit, a window per partition and a concurrency limit apply to one task.
 // Times are log times, read from the state.
 func TestCluster_LimitsHoldAcrossFailovers(t *testing.T) {
+	testrun.Slow(t)
 	for seed := range Sized[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { limitsHold(t, seed) }) })
 	}

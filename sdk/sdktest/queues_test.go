@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -26,6 +27,7 @@ func failover(t *testing.T, c *sdktest.Cluster) {
 // TestCluster_QueueControlsSurviveAFailover: a paused queue grants nothing under any leader, a drained one
 // refuses under any, and a purge goes on to its end.
 func TestCluster_QueueControlsSurviveAFailover(t *testing.T) {
+	testrun.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		client, ctx := c.Client(), t.Context()

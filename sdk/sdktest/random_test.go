@@ -38,6 +38,7 @@ func firstSeed() uint64 {
 // other, and then asks: did every job end with its answer, was no result accepted twice, are the replicas
 // equal?
 func TestCluster_RandomFaults(t *testing.T) {
+	testrun.Slow(t)
 	first := firstSeed()
 	n := *long
 	if testing.Short() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -21,6 +22,7 @@ import (
 // that catch up on every run must have exactly one job for each, and each task must see its
 // scheduled time (guarantee 8).
 func TestCluster_OneJobPerScheduledRunAcrossFailovers(t *testing.T) {
+	testrun.Slow(t)
 	seed := firstSeed()
 	t.Logf("seed %d", seed)
 	synctest.Test(t, func(t *testing.T) {

@@ -144,6 +144,7 @@ func TestCluster_ABatchCallbackRunsOnceAcrossFailovers(t *testing.T) {
 
 // TestCluster_TenThousandTasksInOneCall: each is stored once and runs once.
 func TestCluster_TenThousandTasksInOneCall(t *testing.T) {
+	testrun.Slow(t)
 	if testrun.Nightly() {
 		synctest.Test(t, func(t *testing.T) { tenThousandTasks(t, sdktest.NewCluster(t, 1)) })
 		return

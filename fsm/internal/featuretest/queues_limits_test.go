@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/queues"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // A per-partition limit on a task spans queues, even for the partition "". When a lease ends in one
@@ -36,6 +37,7 @@ func TestLimit_PerPartitionOfATaskFreesOtherQueues(t *testing.T) {
 
 // N can be raised on a rate limit whose burst is used up for years to come.
 func TestLimit_RateOfAnotherN(t *testing.T) {
+	testrun.Slow(t)
 	h := fsmtest.NewHarness(t)
 	l := &fsmpb.Limit{Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1,
 		PeriodMs: queues.LimitPeriodMax, Burst: 10_000}

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // retaining returns a machine whose queue retains one canceled job, and in which n were just
@@ -27,6 +28,7 @@ func retaining(t *testing.T, n int) *fsmtest.Load {
 // Submitting a job and asking for its result are two calls, between which other jobs may end. The
 // grace period keeps the job until then.
 func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
+	testrun.Slow(t)
 	l := retaining(t, 200)
 	l.Wait(dispatch.GraceMS - 1)
 	if n := l.Ended(); n != 200 {

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // tickModel is a naive model of an interval schedule, which enumerates every run.
@@ -134,6 +135,7 @@ func TestSchedule_ABadTickDoesNotBlockTheNext(t *testing.T) {
 // 10,000 schedules fall due together. Each entry creates some of their jobs, and still applies
 // other commands.
 func TestSchedule_ManyDueAtOnceAreBoundedPerEntry(t *testing.T) {
+	testrun.Slow(t)
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
 	const n = 10_000

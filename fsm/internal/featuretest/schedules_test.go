@@ -7,10 +7,12 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // Firing many long-overdue schedules, or schedules with large jobs, is spread over several entries.
 func TestSchedule_AnEntryIsBounded(t *testing.T) {
+	testrun.Slow(t)
 	for name, c := range map[string]struct {
 		schedules, steps int
 		first            uint64 // timers that the first entry fires

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // startListening submits a job that waits for signals.
@@ -104,6 +105,7 @@ func TestSignal_ThatDoesNotCome(t *testing.T) {
 }
 
 func TestSignal_RefusesWhatMakesNoSense(t *testing.T) {
+	testrun.Slow(t)
 	h, _ := startListening(t, `[1]`)
 	change := func(f func(c *fsmpb.SendSignal)) *fsmpb.Command {
 		c := fsmtest.Signal(jobA, "", "", `1`)

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // line is a machine with one worker. Its tasks are known by their kind and input, as in "t 1".
@@ -165,6 +166,7 @@ func TestWait_TheNextJobWaitsUntilWorkersHaveStopped(t *testing.T) {
 
 // A step cancels many children over several entries. None of them has a lease at the time.
 func TestWait_TheNextJobWaitsUntilAllChildrenAreCanceled(t *testing.T) {
+	testrun.Slow(t)
 	l := newLine(t)
 	l.M.Opts.CheckInvariants = false
 	wide := fsmtest.Build(t, "wide", func(b *dag.Builder) {

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestReceiveWebhook_AMessageIsOneJobHoweverOftenItComes(t *testing.T) {
@@ -160,6 +161,7 @@ func TestDelivery_ListsAreBounded(t *testing.T) {
 
 // A receiver that stays down fills its own endpoint's backlog, not the whole cluster.
 func TestDelivery_PendingOnesAreBounded(t *testing.T) {
+	testrun.Slow(t)
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
 	h.Accepted(h.Apply(fsmtest.SetEndpoint("e")))

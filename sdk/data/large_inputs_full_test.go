@@ -24,30 +24,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-func TestStreaming_SortsAsSortDoes_InFull(t *testing.T) { sortsAsSortDoes(t, thorough) }
-
-func TestStreaming_CountsAndSumsExactly_InFull(t *testing.T) { countsAndSumsExactly(t, thorough) }
-
-func TestStreaming_KeepsKeysInOnePartition_InFull(t *testing.T) { keepsKeysInOnePartition(t, thorough) }
-
-func TestRandomPipelines_EqualPlainGo_InFull(t *testing.T) { pipelinesEqualPlainGo(t, thorough) }
-
-func TestLines_AreTheSameWhateverTheFileIs_InFull(t *testing.T) { linesAreTheSame(t, thorough) }
-
-func TestMapReduce_RecomputesLostMapOutput_InFull(t *testing.T) { recomputesLostMapOutput(t, thorough) }
-
-func TestReuse_OfASort_InFull(t *testing.T) { reusesASort(t, thorough) }
-
-func TestPartitions_AreAsManyAsWereAskedFor_InFull(t *testing.T) { partitionsAreAsAsked(t, thorough) }
-
-func TestSort_BalancesOrderedAndCompressedInput_InFull(t *testing.T) { balancesASort(t, thorough) }
-
-func TestExport_ThatStopsAtAnyChangeIsNeverReadAsAMixture_InFull(t *testing.T) {
-	neverReadsAMixture(t, thorough)
-}
-
-func TestWatch_EachFileHasOneJobWhoeverDies_InFull(t *testing.T) { eachFileHasOneJob(t, thorough) }
-
 func TestPrint_NeedsNoGoTypesOfShortForms(t *testing.T) {
 	store(t)
 	printsAsWritten(t, int8(-3), "a,b", "")

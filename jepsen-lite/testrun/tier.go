@@ -1,0 +1,23 @@
+package testrun
+
+import "testing"
+
+// Under the tag full, CI repeats only the tests that call Sized or Slow in their own body, which it
+// finds by those names. So do not call them from a helper.
+
+// Sized chooses the seeds, cases or input size of a test: few by default, and all under the build tag full.
+func Sized[T any](few, all T) T {
+	if fullTier || Nightly() {
+		return all
+	}
+	return few
+}
+
+// Slow skips a test unless the build tag full is set. It is for a test that cannot be smaller, as
+// when it has to reach a limit, and that belongs beside the other tests of its subject.
+func Slow(t *testing.T) {
+	t.Helper()
+	if !fullTier && !Nightly() {
+		t.Skip("it is slow, and runs with the build tag full")
+	}
+}

@@ -1,0 +1,5 @@
+//go:build full
+
+package testrun
+
+const fullTier = true
