@@ -65,11 +65,15 @@ func jobVersion(job *apiv1.Job) uint32 {
 
 // Explain rewrites the errors in results to suggest an upgrade if an older node rejected a graph.
 // Such a node reports the features that it does not know as invalid. The texts matched here are
-// those of releases before 0.4, so they do not follow a rewording.
+// those of older releases, so they do not follow a rewording.
 func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*apiv1.SubmitResult) {
 	n, ok := api.(*node)
 	older := false
 	for _, r := range results {
+		if ok && strings.Contains(r.GetError().GetMessage(), `unknown field "undo_uncertain"`) {
+			r.Error.Message += ": the leader runs an older version, so upgrade the nodes first"
+			continue
+		}
 		why, ofGraph := strings.CutPrefix(r.GetError().GetMessage(), "the graph is not right: ")
 		if !ok || !ofGraph {
 			continue

@@ -165,6 +165,7 @@ func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Inp
 		}
 		return e
 	}
+	x.holdIfGraphIsNewer(r.Graph)
 	if input != nil {
 		r.Sum, r.Value = sumOfInput(x.key.job, input.Doc), x.store("the input of "+name, input.Doc)
 	}

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -55,10 +54,7 @@ func (x *Execution) Ask(name, text string, buttons []Button, timeout time.Durati
 		}
 		return e
 	}
-	if x.dry == nil && x.host().ClusterVersion() < versionQuestions {
-		err := errors.New("durable.Ask needs cluster version 9: run `fanfold cluster upgrade finish`")
-		x.halt(Outcome{Err: &HeldError{x.reached.Load() + 1, err}})
-	}
+	x.holdUntilVersion(versionQuestions, "durable.Ask")
 	r := &apiv1.JournalRecord{
 		Kind: kindQuestion, Sum: sum, DelayMs: x.timeoutMS(name, timeout), Question: make([]byte, questionIDBytes),
 	}
