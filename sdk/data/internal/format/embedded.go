@@ -59,7 +59,19 @@ func (h Header) Choose(record reflect.Type, fields []Field) (chosen, unused []Fi
 	if replaced {
 		chosen = appendUncovered(chosen, record, written)
 	}
-	return chosen, unused
+	return chosen, append(unused, h.formerPointers(record, chosen)...)
+}
+
+// formerPointers returns the structs that are embedded by value, and of which the file has only a
+// whole column, as if it was exported while they were pointers.
+func (h Header) formerPointers(record reflect.Type, chosen []Field) []Field {
+	embedded := columnsFor(record, writeRules.Select(record, structfield.Flattened))
+	return slices.DeleteFunc(embedded, func(whole Field) bool {
+		isRead := func(f Field) bool {
+			return strings.EqualFold(f.Name, whole.Name) || (isWithin(f.Index, whole.Index) && h.Fills(f))
+		}
+		return !h.HasWhole(whole) || slices.ContainsFunc(chosen, isRead)
+	})
 }
 
 // appendUncovered appends the fields that only the fields of a replaced struct have hidden.
@@ -79,7 +91,7 @@ func appendUncovered(chosen []Field, record reflect.Type, written []Field) []Fie
 func UnusedColumn(record reflect.Type, whole Field) Omitted {
 	return Omitted{
 		Name: whole.Name, Path: PathOf(record, whole.Index), Index: whole.Index,
-		Reason: "its column cannot be told from those of other fields: name the embedded struct",
+		Reason: "its column is not read, because its fields are expected in columns of their own: name the embedded struct",
 	}
 }
 

@@ -50,6 +50,11 @@ func whyOmitted(t reflect.Type, index []int) string {
 	if inner := indirect(f.Type); Opaque(inner) && (f.Anonymous || !unmarshals(inner)) {
 		return "its type exports no field: make it a named field with MarshalJSON and UnmarshalJSON"
 	}
+	for depth := 1; depth < len(index); depth++ {
+		if outer := t.FieldByIndex(index[:depth]); !outer.IsExported() && outer.Type.Kind() == reflect.Pointer {
+			return "it is behind an embedded pointer to an unexported type: export that type"
+		}
+	}
 	return "its name is ambiguous or hidden: give it another with a json tag, or name the embedded struct"
 }
 
