@@ -68,7 +68,7 @@ func surface(t *testing.T, dir string) (lines []string) {
 		if text == "" && name != "Error" && name != "Unwrap" {
 			t.Errorf("%s: no comment: %s", dir, line(fset, node))
 		}
-		lines = append(lines, line(fset, node))
+		lines = append(lines, withoutAlias(t, dir, line(fset, node)))
 	}
 	values := func(all []*doc.Value) {
 		for _, v := range all {
@@ -94,6 +94,21 @@ func surface(t *testing.T, dir string) (lines []string) {
 	}
 	slices.Sort(lines)
 	return lines
+}
+
+// withoutAlias replaces an alias of a type in internal/store by its declaration. Applications
+// implement those interfaces, so their methods must stay pinned.
+func withoutAlias(t *testing.T, dir, declaration string) string {
+	start, _, isAlias := strings.Cut(declaration, "= store.")
+	if !isAlias {
+		return declaration
+	}
+	for _, target := range surface(t, filepath.Join(dir, "internal", "store")) {
+		if strings.HasPrefix(target, start) {
+			return target
+		}
+	}
+	return declaration
 }
 
 func exported(spec *ast.ValueSpec) (names []string) {
