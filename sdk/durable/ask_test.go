@@ -427,3 +427,21 @@ func TestAsk_EncodesTheAnswer(t *testing.T) {
 		}
 	})
 }
+
+func TestAsk_RetryAfterOutlastsALongOutageOfTheMail(t *testing.T) {
+	inWorld(t, func(w *world) {
+		back := time.Now().Add(3 * time.Hour)
+		f := durable.Define("f", func(ctx context.Context, _ int) (bool, error) {
+			link := sdk.Link[bool]{For: "ann", Asks: "Pay?", Answers: []sdk.Answer[bool]{{Label: "Yes", Value: true}}}
+			answer, err := durable.Ask(ctx, "pay", link, func(ctx context.Context, url string) error {
+				if time.Now().Before(back) {
+					return sdk.RetryAfter(errDeclined, time.Hour)
+				}
+				return sdktest.Answer(ctx, w.Client(), url, "Yes")
+			}).Get(ctx)
+			return answer.Value, err
+		})
+		w.serve(f)
+		wantResult(w, submit(w, f, 0), true)
+	})
+}
