@@ -17,8 +17,9 @@ const quotaAdvice = "Add workers, cancel or purge jobs, or raise the quota."
 func (f *Facts) fullQuotas() (all []found) {
 	if f.ClusterFull { // without figures, which a token that is scoped to the namespace may not read
 		all = append(all, found{&apiv1.Problem{
-			Severe: true, Title: "The cluster rejects new jobs", Evidence: "It has reached its quota." + f.keptEvidence(),
-			Advice: quotaAdvice, Command: "fanfold cluster budget",
+			Severe: true, Title: "The cluster rejects new jobs",
+			Evidence: "It has reached its quota." + f.keptEvidence(),
+			Advice:   quotaAdvice, Command: "fanfold cluster budget",
 		}, "the cluster"})
 	}
 	used := fsm.Tally{Jobs: f.Usage.Used.Jobs, Bytes: f.Usage.Used.Bytes}

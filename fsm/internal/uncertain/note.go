@@ -71,7 +71,11 @@ func decodeOutcome(value []byte) Outcome {
 func decodeNote(id record.JobID, key, value []byte) note {
 	rest := bytes.TrimPrefix(key, keyNotes(id))
 	return note{
-		ref:        record.TaskRef{Job: id, Step: record.BigEndian.Uint32(rest), Shard: record.BigEndian.Uint64(rest[8:])},
+		ref: record.TaskRef{
+			Job:   id,
+			Step:  record.BigEndian.Uint32(rest),
+			Shard: record.BigEndian.Uint64(rest[8:]),
+		},
 		generation: record.BigEndian.Uint32(rest[4:]),
 		outcome:    decodeOutcome(value),
 	}

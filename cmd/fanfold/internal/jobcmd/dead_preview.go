@@ -51,7 +51,8 @@ func surveyDiscard(
 
 func warnOfAbandoned(a *cli.App, compensations int) {
 	if compensations > 0 {
-		fmt.Fprintf(a.Err, "warning: this gives up %d stuck compensations: their sagas keep their effects\n", compensations)
+		fmt.Fprintf(a.Err, "warning: this gives up %d stuck compensations: their sagas keep their effects\n",
+			compensations)
 	}
 }
 
