@@ -120,7 +120,7 @@ func (a attempt) noteRejection(h *job.Journal, e *job.Entry) {
 		return
 	}
 	tk := a.task()
-	if h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0 {
+	if h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0 || !uncertain.Rejects(e.Err) {
 		uncertain.StepFailed(a.t.Core(), a.j, a.ref, h.Count+1)
 	}
 }

@@ -7,14 +7,13 @@
 // compensated under the same key. Tasks without a compensation cost nothing.
 //
 // note.go writes the notes, list.go reads them for users, and report.go carries them beyond the
-// job's run and up to its ancestors.
+// job's run and up to its ancestors. index.go lets the list of problems find their jobs.
 package uncertain
 
 import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -130,16 +129,6 @@ func StepFailed(t *txn.Tx, j *job.Job, function record.TaskRef, n uint64) {
 		function.Shard = n
 		t.Set(keyNote(t, j, function), encodeNote(Failed))
 	}
-}
-
-// Rejects reports whether a permanent error shows that its attempt had no effect. That is so unless
-// the worker has raised it because it could not deliver the result of a handler that had succeeded.
-func Rejects(e *fsmpb.Error) bool {
-	switch e.GetType() {
-	case "*sdk.CodecError", "sdk.Refused", "fanfold.Rejected", "fanfold.InvalidResult":
-		return false
-	}
-	return true
 }
 
 // covered reports whether the compensation of a step includes its tasks with outcome o.

@@ -80,6 +80,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
 	a.policy = policy
+	a.exhausted = c.Permanent && c.MaxAttempts > 0
 	if t.Since(meta.VersionRaisedAttempts) && !j.AtMostOnce(ref) {
 		a.raisedLimit = uint16(min(c.MaxAttempts, dag.MaxAttempts))
 	}
@@ -118,6 +119,7 @@ type failedAttempt struct {
 	why          job.AttemptEnd
 	err          *fsmpb.Error
 	permanent    bool       // do not retry
+	exhausted    bool       // it is permanent only because the worker's own policy allows no retry
 	discard      bool       // discard the task
 	retryAfterMS int64      // delay of the next attempt in ms; 0 means the retry policy's
 	policy       *dag.Retry // nil means the task's
@@ -131,7 +133,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	retry := cmp.Or(a.policy, &j.Plan.Steps[ref.Step].Retry)
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
-	rejected := (permanent || discard) && uncertain.Rejects(a.err)
+	rejected := (permanent || discard) && !a.exhausted && uncertain.Rejects(a.err)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
 		uncertain.Note(t, j, ref, uncertain.Failed)
 	}

@@ -168,7 +168,9 @@ class AppTask(ExplainsMissing, Generic[P, Returned, R]):
         if context and max_retries is not None and context._retries >= max_retries:
             if context._stop.seen and context._stop.cause != "timeout":
                 context.check()  # a shutdown must not use up the last attempt
-            raise Permanent(str(exc or "") or f"no retries left after {max_retries}") from exc
+            final = Permanent(str(exc or "") or f"no retries left after {max_retries}")
+            final._exhausted = True
+            raise final from exc
         if eta is not None:
             countdown = max(
                 0.0, instant(eta, "eta") / 1000 - datetime.now(timezone.utc).timestamp()

@@ -23,6 +23,8 @@ CALL_HEADER = "fanfold-call"
 class Permanent(Error):
     """Fails the task without further attempts."""
 
+    _exhausted = False  # the task has asked for a retry, and has none left
+
 
 class Discard(Error):
     """Cancels the task's job, which is no longer needed."""

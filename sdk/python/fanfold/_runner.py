@@ -172,17 +172,26 @@ class Runner:
         if stop.seen and stop.cause != "timeout" and not isinstance(e, (Permanent, Discard)):
             return RELEASE  # the task did as it was told
         timeout = stop.cause == "timeout"
-        if isinstance(e, DIRECTIVES):
-            return failure(e, timeout=timeout)
-        try:
-            permanent, discard = self._classify(e, context)
-        except Exception:
-            _log.exception("could not apply the retry policy of task %s", context.task)
-            permanent = discard = False
-        return failure(e, timeout=timeout, permanent=permanent, discard=discard)
+        permanent = discard = False
+        exhausted = isinstance(e, Permanent) and e._exhausted
+        if not isinstance(e, DIRECTIVES):
+            try:
+                permanent, discard = self._classify(e, context)
+                exhausted = not permanent and not self._is_retried(e, context)
+            except Exception:
+                _log.exception("could not apply the retry policy of task %s", context.task)
+        outcome = failure(e, timeout=timeout, permanent=permanent or exhausted, discard=discard)
+        if exhausted and not discard and context._max_attempts:  # older nodes lack the field
+            # Without the limit, the cluster would take the error for a rejection without an effect.
+            outcome["failure"]["max_attempts"] = 1
+        return outcome
+
+    def _is_retried(self, e: BaseException, context: Context) -> bool:
+        kinds = self.tasks[context.task].retry.retry_on
+        return kinds is None or matches(e, kinds)
 
     def _classify(self, e: BaseException, context: Context) -> tuple[bool, bool]:
-        """Whether an error is permanent, and whether it discards the job.
+        """Whether an error is declared as permanent, and whether it discards the job.
 
         The cluster compares only exact names. Subclasses are matched here, both for the worker's
         declaration and for the policy that the job was submitted with.
@@ -193,10 +202,7 @@ class Runner:
         except Error:
             submitted = {}
         permanent = matches(e, [*declared.permanent_on, *submitted.get("permanent_on", ())])
-        unlisted = declared.retry_on is not None and not matches(e, declared.retry_on)
-        return permanent or unlisted, matches(
-            e, [*declared.discard_on, *submitted.get("discard_on", ())]
-        )
+        return permanent, matches(e, [*declared.discard_on, *submitted.get("discard_on", ())])
 
     def _read_policies(self, job: str) -> dict[tuple[str, str], dict[str, Any]]:
         ask = {"id": job, "namespace": self.client.namespace, "graph": True}
