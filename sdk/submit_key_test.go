@@ -37,7 +37,11 @@ func TestJobKey_ProtectsASubmissionThatAnotherJobAbsorbed(t *testing.T) {
 					return res, err
 				}
 			}
-			c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Interceptors = []connect.Interceptor{lose} })
+			logged := new(logText)
+			c.ConfigureClients(func(cfg *sdk.ClientConfig) {
+				cfg.Interceptors = []connect.Interceptor{lose}
+				cfg.Logger = logged.logger()
+			})
 			lossy := c.NewClient("lossy")
 			briefly := func() context.Context {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -54,6 +58,17 @@ func TestJobKey_ProtectsASubmissionThatAnotherJobAbsorbed(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantEqual(t, job.ID(), holder.ID())
+			const warning = "add sdk.JobKey"
+			wantEqual(t, strings.Count(logged.String(), warning), 0)
+
+			if _, err := task.Submit(t.Context(), lossy, 5, mode); err != nil {
+				t.Fatal(err)
+			}
+			outageEnds = time.Now().Add(10 * time.Second)
+			if _, err := task.Submit(t.Context(), lossy, 6, mode); err != nil {
+				t.Fatal(err)
+			}
+			wantEqual(t, strings.Count(logged.String(), warning), 1)
 		})
 	}
 }

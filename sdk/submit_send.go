@@ -30,7 +30,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 		if len(left) == 0 {
 			return nil
 		}
-		res, err := s.call(ctx, api, left)
+		res, err := s.call(ctx, api, left, o)
 		if err != nil {
 			onRetry()
 			return err
@@ -39,6 +39,9 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("submitted %d jobs but received %d results", len(left), len(res.Results))}
 		}
 		newer.Explain(ctx, api, res.Results)
+		if o.isUnknown() {
+			s.client.warnOfLateJobs(left, res.Results)
+		}
 		if left, err = deliver(left, res.Results); err != nil {
 			onRetry()
 		}
@@ -70,7 +73,7 @@ func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []
 // the request for its size before reading it, if the client has interceptors or a custom HTTP
 // client, or behind a proxy, where it also splits the request to fit the proxy's limit.
 func (s *submitter) call(
-	ctx context.Context, api apiv1connect.FanfoldClient, batch []*submission,
+	ctx context.Context, api apiv1connect.FanfoldClient, batch []*submission, o *callState,
 ) (*apiv1.SubmitJobsResponse, error) {
 	req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(batch))}
 	for i, p := range batch {
@@ -79,14 +82,14 @@ func (s *submitter) call(
 	large := batch[0].size > maxBytes
 	proxied := s.client.router.Proxied(s.client.baseOf(api))
 	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
-		return s.streams.submit(ctx, api, req)
+		return s.streams.submit(ctx, api, req, o)
 	}
 	if n := middle(batch); proxied && n > 0 && req.SizeVT() > requestMax {
-		first, err := s.call(ctx, api, batch[:n])
+		first, err := s.call(ctx, api, batch[:n], o)
 		if err != nil {
 			return nil, err
 		}
-		rest, err := s.call(ctx, api, batch[n:])
+		rest, err := s.call(ctx, api, batch[n:], o)
 		if err != nil { // hide its code, which may claim that nothing was stored
 			return nil, fmt.Errorf("only some of the jobs were submitted: %s", plainText(err))
 		}
@@ -144,7 +147,9 @@ type submitStream struct {
 }
 
 // submit sends one request and waits for its response.
-func (p *submitStreams) submit(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
+func (p *submitStreams) submit(
+	ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, o *callState,
+) (*apiv1.SubmitJobsResponse, error) {
 	s := p.take(api)
 	used := s != nil
 	if !used {
@@ -156,6 +161,9 @@ func (p *submitStreams) submit(ctx context.Context, api apiv1connect.FanfoldClie
 		// look for another leader. If the new stream fails too, the first error is returned,
 		// because the node may have accepted the first request. Only a clean EOF shows that it did
 		// not.
+		if !errors.Is(err, io.EOF) {
+			o.markUnknown()
+		}
 		s = p.open(api)
 		again, second := s.roundTrip(ctx, req)
 		if second == nil || errors.Is(err, io.EOF) {

@@ -45,10 +45,35 @@ func unknownJob(job *apiv1.Job, cause error) error {
 	return &OutcomeUnknownError{JobIDs: []string{job.Id}, advice: advice, cause: cause}
 }
 
+// mayLeaveNoTrace reports whether the cluster may answer a submission with another job, and store
+// nothing by which it would recognize a repeat.
+func mayLeaveNoTrace(job *apiv1.Job) bool {
+	unique := job.GetOptions().GetUnique()
+	if unique == nil || job.Key != "" {
+		return false
+	}
+	returnsHolder := unique.OnConflict == "" || unique.OnConflict == string(ReturnExisting)
+	return returnsHolder && unique.Mode != "debounce" && unique.Mode != "keep-latest"
+}
+
+// warnOfLateJobs is called with the results of a request that was repeated after an unknown outcome.
+// The cluster cannot remember every ID that it has answered with another job: a throttle exists to
+// make a flood cheap, and a program may submit the same ID again until it gets the key.
+func (c *Client) warnOfLateJobs(batch []*submission, results []*apiv1.SubmitResult) {
+	for i, r := range results {
+		job := batch[i].job
+		// Existing would miss a job from a retry whose response was lost too.
+		if r.Error == nil && r.Id == job.Id && mayLeaveNoTrace(job) {
+			c.log.Warn("fanfold: a submission was retried after a lost response and has created a job, although its "+
+				"unique key may have returned another job at first: add sdk.JobKey if that does harm", "job", r.Id)
+			return
+		}
+	}
+}
+
 // uniqueCaveat returns what advice must add for a submission whose ID the cluster may not store.
 func uniqueCaveat(job *apiv1.Job) string {
-	unique := job.GetOptions().GetUnique()
-	if unique == nil || unique.OnConflict == string(Wait) || job.Key != "" {
+	if !mayLeaveNoTrace(job) {
 		return ""
 	}
 	return "; if the unique key returned another job, a repeat can still create one: " +
@@ -83,4 +108,17 @@ func (p *submission) outcomeUnknown() bool {
 	}
 	wasSent := p.flight.Load() != nil
 	return p.err != nil && wasSent && !isAny(p.err, ErrInvalid, ErrConflict, ErrExists, ErrNotFound) && p.mayExist()
+}
+
+// markUnknown records that a try of a request may have had its effect.
+func (o *callState) markUnknown() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.unknown = true
+}
+
+func (o *callState) isUnknown() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.unknown
 }

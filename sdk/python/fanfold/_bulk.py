@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from ._errors import BulkProgress, Error, OutcomeUnknown, refusal
+from ._errors import UNIQUE_CAVEAT, BulkProgress, Error, OutcomeUnknown, may_leave_no_trace, refusal
 
 _MESSAGE_JOBS = 1000
 _MESSAGE_BYTES = 800_000  # stock proxies accept 1 MiB, and JSON adds to the sizes that are counted
@@ -27,7 +27,7 @@ def submit_all(
     """Sends (job, size) pairs and returns their SubmitResults. An error gets a `bulk` attribute."""
     results: list[Message] = []
     pending: list[Message] = []
-    unknown: dict[int, str] = {}
+    unknown: dict[int, Message] = {}
     size = 0
 
     def flush() -> None:
@@ -37,11 +37,11 @@ def submit_all(
             answered = send(some)
         except BaseException as e:
             if isinstance(e, OutcomeUnknown) or not isinstance(e, Error):
-                unknown.update({len(results) + i: job["id"] for i, job in enumerate(some)})
+                unknown.update(enumerate(some, len(results)))
             raise
         for i, result in enumerate(answered):
             if "error" in result and result["error"].get("code") == OutcomeUnknown.code:
-                unknown[len(results) + i] = some[i]["id"]
+                unknown[len(results) + i] = some[i]
         results.extend(answered)
         for result in answered:
             if "error" in result:
@@ -59,12 +59,15 @@ def submit_all(
     except BaseException as e:  # also the caller's own, from its iterator, and Ctrl-C
         created = {i: r["id"] for i, r in enumerate(results) if "error" not in r}
         rejected = (i for i, r in enumerate(results) if "error" in r)
-        _annotate(e, BulkProgress(next(rejected, len(results) + len(pending)), created, unknown))
+        failed = next(rejected, len(results) + len(pending))
+        progress = BulkProgress(failed, created, {i: job["id"] for i, job in unknown.items()})
+        caveat = UNIQUE_CAVEAT if any(map(may_leave_no_trace, unknown.values())) else ""
+        _annotate(e, progress, caveat)
         raise
     return results
 
 
-def _annotate(error: BaseException, progress: BulkProgress) -> None:
+def _annotate(error: BaseException, progress: BulkProgress, caveat: str) -> None:
     with contextlib.suppress(AttributeError):
         error.bulk = progress  # type: ignore[attr-defined]
     if isinstance(error, Error):
@@ -72,5 +75,5 @@ def _annotate(error: BaseException, progress: BulkProgress) -> None:
         advice = "; submit those that may exist again with their id=" if progress.unknown else ""
         error.args = (
             f"value {progress.failed}: {error}; {len(progress.created)} jobs were created{maybe}, "
-            f"as listed in this error's bulk attribute{advice}",
+            f"as listed in this error's bulk attribute{advice}{caveat}",
         )

@@ -215,16 +215,28 @@ def after_unknown(method: str, error: Error) -> OutcomeUnknown:
     return unknown
 
 
+UNIQUE_CAVEAT = (
+    "; if the unique key returned another job, a repeat can still create one: "
+    "only an idempotency key on the first call prevents that"
+)
+
+
+def may_leave_no_trace(job: dict[str, Any]) -> bool:
+    """Whether the cluster may answer a submission with another job, and not recognize a repeat."""
+    unique = job.get("options", {}).get("unique")
+    if unique is None or job.get("key"):
+        return False
+    returns_holder = unique.get("on_conflict", "") in ("", "existing")
+    return returns_holder and unique.get("mode") not in ("debounce", "keep-latest")
+
+
 def name_job(error: OutcomeUnknown, job: dict[str, Any]) -> None:
     """Adds to the error of a submission which job may exist, and how to repeat it."""
     error.job_id = job["id"]
     option = "the same key" if job.get("key") else f"id={job['id']!r}"
     advice = f"to avoid a second job, submit it again with {option}"
-    if "unique" in job.get("options", {}) and not job.get("key"):
-        advice += (
-            "; if the unique key returned another job, a repeat can still create one: "
-            "only an idempotency key on the first call prevents that"
-        )
+    if may_leave_no_trace(job):
+        advice += UNIQUE_CAVEAT
     error.args = (f"{error}; job {job['id']} may exist: {advice}",)
 
 

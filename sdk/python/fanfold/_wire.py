@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_verdict, refusal
 from ._routes import Routes
+from ._warnings import warn_of_late_jobs
 
 SERVICE = "/fanfold.v1.Fanfold/"
 TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a call
@@ -273,7 +274,14 @@ class Nodes:
     def call(self, method: str, message: dict[str, Any], timeout: float, *, wait: float = 0.0, changes: bool = True) -> dict[str, Any]:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
         body = json.dumps(message).encode()
-        answer: dict[str, Any] = self._again(method, timeout, changes, lambda node, left: json.loads(self.post(node, method, body, min(left, wait + self.try_timeout()))))
+
+        def attempt(node: str, left: float) -> Any:
+            return json.loads(self.post(node, method, body, min(left, wait + self.try_timeout())))
+
+        answer: dict[str, Any]
+        answer, unknown = self._again(method, timeout, changes, attempt)
+        if unknown and method == "SubmitJobs":
+            warn_of_late_jobs(message.get("jobs", []), answer.get("results", []))
         return answer
 
     def read(self, message: dict[str, Any], timeout: float) -> bytes:
@@ -284,10 +292,11 @@ class Nodes:
             answer = self.post(node, "ReadValue", body, min(left, self.try_timeout()), "connect+json")
             return b"".join(base64.b64decode(m.get("data", "")) for m in messages(answer))
 
-        value: bytes = self._again("ReadValue", timeout, False, read)
+        value: bytes = self._again("ReadValue", timeout, False, read)[0]
         return value
 
-    def _again(self, method: str, timeout: float, changes: bool, attempt: Callable[[str, float], Any]) -> Any:
+    def _again(self, method: str, timeout: float, changes: bool, attempt: Callable[[str, float], Any]) -> tuple[Any, bool]:
+        """Returns the answer, and whether an earlier try had an unknown outcome."""
         end = time.monotonic() + timeout
         last: Optional[Error] = None
         unknown = False
@@ -301,7 +310,7 @@ class Nodes:
             node = self.pick()
             pause = 0.0
             try:
-                return attempt(node, left)
+                return attempt(node, left), unknown
             except Refused as e:
                 if not e.passing:
                     if unknown and changes and not is_verdict(e.error):

@@ -32,6 +32,17 @@ class SubmitTest < FanfoldTest
     assert_includes error.message, "a repeat can still create one"
   end
 
+  def test_a_retry_that_creates_a_job_under_a_unique_key_warns
+    intercept { |try, _, forward| try.odd? ? raise(Fanfold::Error.new("OUTCOME_UNKNOWN", "lost")) : forward.call }
+    logged = []
+    Fanfold.stub(:log, ->(line) { logged << line }) do
+      client.submit("t", 1, unique: "a", key: "k")
+      assert_empty logged.grep(/after a lost response/)
+      client.submit("t", 2, unique: "b")
+    end
+    refute_empty logged.grep(/after a lost response/)
+  end
+
   def test_jobs_keep_their_order_through_retries
     stored = []
     intercept do |try, jobs, _|

@@ -12,6 +12,7 @@ import type { Api } from "./wire/api";
 import { upload } from "./wire/blobs";
 import { asFanfoldError } from "./wire/connect";
 import { type Job as JobMessage, SetScheduleRequest } from "./wire/messages";
+import { mayLeaveNoTrace, uniqueCaveat } from "./wire/repeats";
 import { maxBatch, type Outcome, type Sequence } from "./wire/submitter";
 import type { Context } from "./worker/context";
 
@@ -173,13 +174,11 @@ function explained(error: FanfoldError, { message, input, ownId }: Prepared): Fa
 }
 
 /** Adds to an unknown outcome which job may exist, and how to repeat the call. */
-function withJobId(error: FanfoldError, { message: { id, key, options } }: Prepared): FanfoldError {
+function withJobId(error: FanfoldError, { message: job }: Prepared): FanfoldError {
   if (error.code !== "OUTCOME_UNKNOWN") return error;
+  const { id, key } = job;
   let advice = `to avoid a second job, add it again with ${key ? "the same key" : `{ id: "${id!}" }`}`;
-  if (options?.unique && !key) {
-    advice += "; if the unique key returned another job, a repeat can still create one: ";
-    advice += "only an idempotency key on the first call prevents that";
-  }
+  if (mayLeaveNoTrace(job)) advice += uniqueCaveat;
   const message = `${error.message}; job ${id!} may exist: ${advice}`;
   const named = new FanfoldError(error.code, message, { cause: error.cause });
   named.jobId = id!;
@@ -200,7 +199,9 @@ function bulkError(cause: FanfoldError, jobs: Prepared[], outcomes: Outcome[]): 
     if (!(outcome instanceof FanfoldError)) created.set(i, outcome.id);
     else if (outcome.code === "OUTCOME_UNKNOWN") unknown.set(i, jobs[i]!.message.id!);
   });
-  return new BulkError(cause, created, unknown);
+  const error = new BulkError(cause, created, unknown);
+  if (jobs.some(({ message }, i) => unknown.has(i) && mayLeaveNoTrace(message))) error.message += uniqueCaveat;
+  return error;
 }
 
 /** A named function from one JSON value to another. Create it with `Fanfold.task`. */

@@ -160,6 +160,23 @@ describe("a client", { concurrency: true }, () => {
 
     tries = 0;
     await assert.rejects(ff.task("t").add(2, { unique: "k" }), /a repeat can still create one/);
+    tries = 0;
+    await assert.rejects(ff.task("t").addBulk([3, 4], { unique: "k" }), /a repeat can still create one/);
+  });
+
+  test("warns if a retry creates a job under a unique key", async (t) => {
+    const relay = await startRelay(node.address);
+    let tries = 0;
+    relay.onRequest = (connection) => {
+      if (connection.method === "SubmitJobs") connection.loseResponse = ++tries % 2 === 1;
+    };
+    const { ff } = node.client(t, { address: relay.address });
+    const warn = t.mock.method(console, "warn", () => {});
+    const warned = () => warn.mock.calls.some((call) => call.arguments[0].includes("after a lost response"));
+    await ff.task("t").add(1, { unique: "a", key: "k" });
+    assert.equal(warned(), false);
+    await ff.task("t").add(2, { unique: "b" });
+    assert.equal(warned(), true);
   });
 
   test("lets no job of a key overtake one that has failed", async (t) => {

@@ -24,22 +24,27 @@ from fanfold import (
 from fanfold._bulk import submit_all
 
 LOST = None  # the node gets the request, and the client no response
+PASSED = object()  # the client gets the node's response
 
 
 @contextlib.contextmanager
 def proxied(node, namespace, *answers):
-    """A client whose requests get these answers in turn: LOST, an HTTP status or an error code."""
+    """A client whose requests get these answers in turn: LOST, PASSED, a status or a code."""
     left = list(answers)
 
     class Proxy(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body, answer = self.rfile.read(int(self.headers["Content-Length"])), left.pop(0)
-            if answer is LOST:
+            if answer in (LOST, PASSED):
                 headers = {"Content-Type": "application/json"}
                 request = urllib.request.Request(f"http://{node.address}{self.path}", body, headers)
                 direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-                with contextlib.suppress(OSError):
-                    direct.open(request).close()
+                with contextlib.suppress(OSError), direct.open(request) as response:
+                    if answer is PASSED:
+                        self.send_response(200)
+                        self.send_header("Content-Type", "application/json")
+                        self.end_headers()
+                        self.wfile.write(response.read())
             elif isinstance(answer, int):
                 self.send_error(answer)
             else:
@@ -117,6 +122,23 @@ def test_the_error_says_that_a_unique_key_needs_more_than_an_id(fanfold_node, fa
         pytest.raises(OutcomeUnknown, match="a repeat can still create one"),
     ):
         client.submit("t", 1, unique={"key": "k"})
+    with (
+        proxied(fanfold_node, fanfold_client.namespace, LOST, 404) as client,
+        pytest.raises(OutcomeUnknown, match="a repeat can still create one"),
+    ):
+        client.submit_many("t", [1, 2], unique={"key": "k"})
+
+
+@pytest.mark.parametrize(
+    ("answers", "key", "warns"),
+    [([LOST, PASSED], None, True), ([LOST, PASSED], "k", False), ([PASSED], None, False)],
+)
+def test_a_retry_under_a_unique_key_warns(
+    fanfold_node, fanfold_client, caplog, answers, key, warns
+):
+    with proxied(fanfold_node, fanfold_client.namespace, *answers) as client:
+        job = client.submit("t", 1, unique={"key": "k"}, key=key)
+    assert (f"has created job {job.id}" in caplog.text) == warns
 
 
 @pytest.mark.parametrize("code", ["OVERLOADED", "OUTCOME_UNKNOWN"])

@@ -112,6 +112,7 @@ module Fanfold
         unknown ||= e.code == "OUTCOME_UNKNOWN"
         raise
       end
+      Warnings.late_jobs(results) if unknown
       jobs.map { |job| results[job] }
     rescue Error => e
       code = unknown ? "OUTCOME_UNKNOWN" : e.code # a rejected request says nothing about an earlier try
@@ -122,7 +123,7 @@ module Fanfold
       option = job[:key] ? "the same key" : "id: #{job[:id].inspect}"
       advice = "to avoid a second job, submit it again with #{option}"
       advice += ", and the others with their IDs from this error's job_ids" if jobs.size > 1
-      if job.dig(:options, :unique) && !job[:key]
+      if Messages.may_leave_no_trace?(job)
         advice += "; if the unique key returned another job, a repeat can still create one: " \
                   "only an idempotency key on the first call prevents that"
       end

@@ -25,6 +25,14 @@ module Fanfold
         number.to_s(32).rjust(26, "0").tr("a-v", "A-HJKMNP-TV-Z")
       end
 
+      # Whether the cluster may answer a submission with another job, and not recognize a repeat.
+      def may_leave_no_trace?(job)
+        unique = job.dig(:options, :unique)
+        return false if unique.nil? || job[:key]
+
+        unique.fetch(:onConflict, "existing") == "existing" && !%w[debounce keep-latest].include?(unique[:mode])
+      end
+
       def job(task, id: nil, key: nil, delay: nil, unique: nil, **rest)
         fields = template(task, **rest)
         unique = { key: unique.to_s } unless unique.nil? || unique.is_a?(Hash)

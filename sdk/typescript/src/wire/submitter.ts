@@ -7,6 +7,7 @@ import { asFanfoldError, errorOf, isTransient, isVerdict } from "./connect";
 import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
 import { maxRequest, type Nodes, tryTimeout } from "./nodes";
 import type { Notes } from "./notes";
+import { lateJobWarning, mayLeaveNoTrace } from "./repeats";
 
 export const maxBatch = 1000;
 
@@ -23,6 +24,8 @@ interface Pending {
   deadline: number;
   /** A try may have created the job. */
   unknown: boolean;
+  /** The job's ID, if the cluster may not recognize a repeat. */
+  unprotectedId: string | undefined;
   sequence: Sequence | undefined;
   settle(outcome: Outcome): void;
 }
@@ -40,7 +43,8 @@ export class Submitter {
     return new Promise((resolve) => {
       const data = SubmitJobsRequest.encode({ jobs: [job] });
       const settle = sequence ? stopping(sequence, resolve) : resolve;
-      this.#queue.push({ data, deadline: now() + this.timeout, unknown: false, sequence, settle });
+      const unprotectedId = mayLeaveNoTrace(job) ? job.id : undefined;
+      this.#queue.push({ data, deadline: now() + this.timeout, unknown: false, unprotectedId, sequence, settle });
       this.#sending ??= this.#sendAll();
     });
   }
@@ -109,7 +113,10 @@ export class Submitter {
     let error: FanfoldError | undefined;
     const left = batch.filter((pending, i) => {
       const outcome = outcomes[i]!;
-      if (!(outcome instanceof FanfoldError)) return pending.settle(outcome);
+      if (!(outcome instanceof FanfoldError)) {
+        if (pending.unknown && outcome.id === pending.unprotectedId) this.notes.log(lateJobWarning);
+        return pending.settle(outcome);
+      }
       if (!isTransient(outcome.code)) return pending.settle(this.nodes.givenUp(outcome, pending.unknown));
       pending.unknown ||= outcome.code === "OUTCOME_UNKNOWN";
       error = outcome;
