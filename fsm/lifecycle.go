@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -180,10 +181,11 @@ func (features) JobSettled(t *kernel.Tx, j *job.Job) {
 	}
 }
 
-// RaceDecided is called when a race of a running job is over.
+// RaceDecided is called when a race of a running job is over, or when the job continues without
+// tasks that have UndoUncertain.
 func (features) RaceDecided(t *kernel.Tx, j *job.Job) { undo.In(t).RaceDecided(j) }
 
-// LosersPending reports whether a job must wait for the losers of its races to be compensated.
+// LosersPending reports whether a job must wait for those losers or tasks to be compensated.
 func (features) LosersPending(t *kernel.Tx, j *job.Job) bool { return undo.In(t).LosersPending(j) }
 
 // StepCleared is called when a retry resets a step that waits for a signal or child jobs.
@@ -298,6 +300,7 @@ func (features) EndUndone(t *kernel.Tx, j *job.Job) {
 	submit.StoreOutcomeInKey(t.Core(), j)
 	queues.In(t).EndUndone(j)
 	dead.In(t).EndUndone(j)
+	uncertain.Unindex(t.Core(), j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.

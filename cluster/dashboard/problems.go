@@ -44,7 +44,9 @@ func problemPage(ns string, p *apiv1.Problem) string {
 		return "cluster"
 	case code == "NOT_COMPENSATED" && p.GetJob() != "": // it may not be in the dead-letter queue
 		return taskPage(ns, p.GetJob(), "", nil)
-	case code == "DEAD_JOBS", code == "NOT_COMPENSATED":
+	case code == "UNCERTAIN_EFFECTS" && p.GetJob() != "":
+		return taskPage(ns, p.GetJob(), "", nil)
+	case code == "DEAD_JOBS", code == "UNCERTAIN_EFFECTS", code == "NOT_COMPENSATED":
 		return address("dead", "namespace", ns)
 	case code == "SCHEDULE_REJECTED", code == "SCHEDULE_BLOCKED":
 		return address("schedules", "namespace", ns)

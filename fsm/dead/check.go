@@ -32,6 +32,7 @@ func (c Checker) Check() {
 	dead, _ := c.Memory[txn.MemoryDead].(map[string]bool)
 	c.Index("dead job", record.TagDead, dead)
 	c.checkStuck()
+	c.checkUncertain()
 	c.M.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		d := decodeRedrive(RedriveID(k[1:]), append([]byte(nil), b...))
 		if d.hasTimer() {

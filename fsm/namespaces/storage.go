@@ -62,7 +62,7 @@ var unowned = []byte{
 	// Indexes, whose records are small.
 	record.TagRunnable, record.TagTimer, record.TagWall, record.TagHeld, record.TagLease, record.TagUserKey, record.TagReceipt, record.TagEnded,
 	record.TagRunning, record.TagWaits, record.TagSignalKey, record.TagLetters, record.TagSubject, record.TagKeyQueue, record.TagOffer,
-	record.TagPartition, record.TagLimiter, record.TagBegan, record.TagUnique, record.TagStuck,
+	record.TagPartition, record.TagLimiter, record.TagBegan, record.TagUnique, record.TagStuck, record.TagUncertain,
 }
 
 type storageScan struct {

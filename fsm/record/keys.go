@@ -88,6 +88,7 @@ import "encoding/binary"
 //	48 h <kind u32> <ref>                  durable function that is held
 //	48 w <kind u32> <ref>                  durable function that waits in First, and has other signals
 //	4c <namespace> 00 <job>                saga whose compensation is or was stuck -> its compensation job
+//	4e <namespace> 00 <job>                failed or canceled job with tasks that were not compensated
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	51 d <namespace> 00 <name> 00 <task u8> <^seq u64>   registered workflow, as one release defines it
 //	51 o <namespace> 00 <name>             last definition of a workflow that no worker has now
@@ -161,6 +162,7 @@ const (
 	TagKeyQueue  = 0x47
 	TagOffer     = 0x48
 	TagStuck     = 0x4c
+	TagUncertain = 0x4e
 
 	TagBound   = 0x50
 	TagCatalog = 0x51

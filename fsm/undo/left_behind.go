@@ -37,7 +37,9 @@ func (t Tx) keepsResult(j *job.Job, i uint32) bool {
 	return g != nil && g.Ok > 0
 }
 
-// reportUncompensated tells the ancestors of an ended job what it has left uncompensated.
+// reportUncompensated tells the ancestors of an ended job, and the list of problems, what it has
+// left uncompensated.
 func (t Tx) reportUncompensated(j *job.Job, first bool) {
 	uncertain.JobSettled(t.Core(), j, workflow.AttachedAncestors(t.Core(), j), first)
+	uncertain.Index(t.Core(), j)
 }

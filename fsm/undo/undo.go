@@ -126,7 +126,8 @@ func (t Tx) compensateEnded(j *job.Job) {
 	}
 }
 
-// RaceDecided schedules the compensation of a race's losing branches, while the job continues.
+// RaceDecided schedules the compensation of a race's losing branches, or of the uncertain tasks that
+// a job has left behind, while the job continues.
 func (t Tx) RaceDecided(j *job.Job) {
 	if t.Since(meta.VersionNestedSagas) {
 		t.setTimerSoon(record.TaskRef{Job: j.ID}, timerLosers)
@@ -134,8 +135,8 @@ func (t Tx) RaceDecided(j *job.Job) {
 }
 
 // LosersPending reports whether a job whose regular steps are done must wait for the compensation
-// of race losers. This wait ensures that a successful job leaves no effect of a losing branch
-// behind, unless its compensation is STUCK.
+// of race losers or uncertain tasks. This wait ensures that a successful job leaves none of their
+// effects behind, unless its compensation is STUCK.
 func (t Tx) LosersPending(j *job.Job) bool {
 	if !t.Since(meta.VersionNestedSagas) {
 		return false

@@ -164,6 +164,46 @@ func TestUncertain_FailedTaskIsCompensatedOrListed(t *testing.T) {
 	})
 }
 
+func TestUncertain_UnsuccessfulJobWithAListIsAProblem(t *testing.T) {
+	withAndWithout(t, func(h *hotel, left func(...string) []string) {
+		wantProblems := func(want []string) {
+			h.Helper()
+			var got []string
+			for _, p := range h.problems() {
+				if id, ok := strings.CutPrefix(p, "UNCERTAIN_EFFECTS: fanfold job show "); ok {
+					got = append(got, id)
+				}
+			}
+			if !slices.Equal(got, want) {
+				h.Errorf("the problems name the jobs %v, want %v", got, want)
+			}
+		}
+		trip := durable.Define("trip", func(ctx context.Context, script string) (float64, error) {
+			return durable.Call(ctx, h.book, script)
+		})
+		each := sdk.NewWorkflow("each", func(in sdk.Ref[[]string]) sdk.Ref[[]float64] {
+			return sdk.Each(in, h.book, sdk.RunAll())
+		})
+		h.serve(trip, each)
+		wantFailure(h.world, submit(h.world, trip, "decline"))
+		wantProblems(nil)
+
+		canceled := submit(h.world, each, []string{"ok", "garble", "snooze"})
+		time.Sleep(5 * time.Minute)
+		h.must(h.Client().Cancel(h.ctx, canceled.ID(), ""))
+		wantFailure(h.world, canceled)
+		wantProblems(left(canceled.ID()))
+		h.must(h.Client().Purge(h.ctx, canceled.ID()))
+
+		parent := submit(h.world, trip, "garble ok")
+		wantFailure(h.world, parent)
+		wantProblems(left(parent.ID()))
+		h.must(h.Client().Retry(h.ctx, parent.ID()))
+		time.Sleep(5 * time.Minute)
+		wantProblems(nil)
+	})
+}
+
 func TestUncertain_SurplusOfNeed(t *testing.T) {
 	withAndWithout(t, func(h *hotel, left func(...string) []string) {
 		first := sdk.NewWorkflow("first", func(in sdk.Ref[[]string]) sdk.Ref[sdk.Received[int]] {

@@ -48,9 +48,11 @@ type Facts struct {
 	ClusterFull bool // the cluster has reached its quota
 	HasBulk     bool // the cluster version has bulk operations, and can lift pauses
 
-	needsReview map[string]bool // workflows whose dead jobs may repeat effects when they are retried
-	endpoints   []endpoint
-	scheduled   map[fsm.Route]string // a schedule that needs each route
+	uncertain     []fsm.DeadView // failed or canceled jobs that list uncompensated tasks, oldest first
+	moreUncertain bool
+	needsReview   map[string]bool // workflows whose dead jobs may repeat effects when they are retried
+	endpoints     []endpoint
+	scheduled     map[fsm.Route]string // a schedule that needs each route
 }
 
 // Survey is what the metrics export.
@@ -93,6 +95,7 @@ var checks = []check{
 	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
 	{"NOT_COMPENSATED", (*Facts).failedCompensations, "more workflows have failed compensations", []string{"dead", "list"}},
+	{"UNCERTAIN_EFFECTS", (*Facts).uncertainEffects, "more workflows may have left effects", []string{"job", "list"}},
 	{"DEAD_JOBS", (*Facts).deadJobs, "more workflows have failed jobs", []string{"dead", "groups"}},
 	{"QUOTA_FULL", (*Facts).fullQuotas, "more queues reject new jobs", []string{"queue", "list"}},
 	{"WEBHOOK_FAILING", (*Facts).failingEndpoints, "more endpoints fail", []string{"webhook", "endpoint", "list"}},

@@ -30,6 +30,9 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 	if f.FailedCompensations, f.MissingCompensations, err = v.FailedCompensations(f.Namespace); err != nil {
 		return err
 	}
+	if f.uncertain, f.moreUncertain, err = v.UncertainJobs(f.Namespace); err != nil {
+		return err
+	}
 	f.reviewRetries(v)
 	return cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readEndpoints(v))
 }

@@ -74,9 +74,10 @@ type hooks interface {
 	// JobSettled is called once each time a job ends: right after JobEnded or, if the end starts a
 	// compensation, when that has finished or is stuck.
 	JobSettled(t *Tx, j *job.Job)
-	// RaceDecided is called when a race is decided in a running job that may need compensation.
+	// RaceDecided is called when a race is decided in a running job that may need compensation,
+	// and when such a job continues without tasks that have UndoUncertain.
 	RaceDecided(t *Tx, j *job.Job)
-	// LosersPending reports whether a job must wait for the losers of its races to be compensated.
+	// LosersPending reports whether a job must wait for those losers or tasks to be compensated.
 	// The feature resumes the job with Tx.DeferToNextEntry.
 	LosersPending(t *Tx, j *job.Job) bool
 	// StepCleared is called when a retry resets a signal or child job step, before its result is

@@ -148,15 +148,14 @@ func store(t *txn.Tx, holder record.JobID, key []byte, tasks []Task) {
 	switch {
 	case len(tasks) == 0 && exists:
 		t.Del(key)
-	case len(tasks) > 0 && (exists || hasRoom(t, holder)):
+	case len(tasks) > 0 && (exists || countReports(t, holder, maxReports) < maxReports):
 		t.Set(key, encodeReport(cut(tasks, maxReported)))
 	}
 }
 
-func hasRoom(t *txn.Tx, holder record.JobID) bool {
+func countReports(t *txn.Tx, holder record.JobID, limit int) (count int) {
 	prefix := keyReports(holder)
-	count := 0
-	t.Ascend(prefix, record.PrefixEnd(prefix), maxReports, func(_, _ []byte) { count++ })
+	t.Ascend(prefix, record.PrefixEnd(prefix), limit, func(_, _ []byte) { count++ })
 	t.Spend(count)
-	return count < maxReports
+	return count
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // finishRun advances the end of a run, and reports whether the job can now succeed. Once the
-// regular steps are done, it waits for the losers of races to be compensated, and then starts the
-// finally steps. It is called again whenever one of those finishes.
+// regular steps are done, it waits for the losers of races and for uncertain tasks to be
+// compensated, and then starts the finally steps. It is called again whenever one of those finishes.
 func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 	g := j.Plan.Graph
 	if !g.Compensable() {

@@ -16,7 +16,7 @@ import (
 // problemSubjects gives the name of the check for a problem's code. The default is "queues".
 var problemSubjects = map[string]string{
 	"FAILING": "tasks", "HELD": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
-	"NOT_COMPENSATED": "tasks", "SCHEDULE_BLOCKED": "tasks", "KEY_HELD": "tasks",
+	"NOT_COMPENSATED": "tasks", "UNCERTAIN_EFFECTS": "tasks", "SCHEDULE_BLOCKED": "tasks", "KEY_HELD": "tasks",
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "WORKER_FAILING": "workers", "NOT_STOPPING": "workers", "INTERRUPTED": "workers",
 	"GRAPH_CONFLICT": "workers", "DEAD_JOBS": "tasks", "SCHEDULE_REJECTED": "tasks", "WEBHOOK_FAILING": "webhooks",
 }
