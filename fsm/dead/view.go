@@ -17,7 +17,8 @@ type DeadView struct {
 	Workflow, Step, Queue string
 	ErrorType, Message    string // Message is truncated to 200 bytes
 	Fingerprint           uint64
-	Canceled              bool // only from FailedCompensations; Message is then the reason
+	Canceled              bool  // only from FailedCompensations; Message is then the reason
+	PurgeMS               int64 // only from UncertainJobs: when its retention ends
 }
 
 // DeadToken is a page token for the dead-letter queue. The zero value starts at the newest job.
