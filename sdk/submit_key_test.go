@@ -37,6 +37,7 @@ func TestJobKey_ProtectsASubmissionThatAnotherJobAbsorbed(t *testing.T) {
 					return res, err
 				}
 			}
+			sdk.ForgetWarnings()
 			logged := new(logText)
 			c.ConfigureClients(func(cfg *sdk.ClientConfig) {
 				cfg.Interceptors = []connect.Interceptor{lose}

@@ -64,8 +64,9 @@ func (c *Client) warnOfLateJobs(batch []*submission, results []*apiv1.SubmitResu
 		job := batch[i].job
 		// Existing would miss a job from a retry whose response was lost too.
 		if r.Error == nil && r.Id == job.Id && mayLeaveNoTrace(job) {
-			c.log.Warn("fanfold: a submission was retried after a lost response and has created a job, although its "+
-				"unique key may have returned another job at first: add sdk.JobKey if that does harm", "job", r.Id)
+			const text = "fanfold: a submission was retried after a lost response and has created a job, although " +
+				"its unique key may have returned another job at first: add sdk.JobKey if that does harm"
+			warnOnce(c.log, "", text, "job", r.Id)
 			return
 		}
 	}

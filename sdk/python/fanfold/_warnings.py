@@ -57,9 +57,7 @@ def warn_of_late_jobs(jobs: list[dict[str, Any]], results: list[dict[str, Any]])
     for job, result in zip(jobs, results, strict=False):
         created = "error" not in result and result.get("id") == job.get("id")
         if created and may_leave_no_trace(job):
-            _log.warning(
-                "a submission was retried after a lost response and has created job %s, although "
-                "its unique key may have returned another job at first: add key= if that does harm",
-                job["id"],
+            warn_once(
+                "a submission was retried after a lost response and has created a job, although "
+                "its unique key may have returned another job at first: add key= if that does harm"
             )
-            return

@@ -22,6 +22,7 @@ from fanfold import (
     TooLarge,
 )
 from fanfold._bulk import submit_all
+from fanfold._warnings import warn_once
 
 LOST = None  # the node gets the request, and the client no response
 PASSED = object()  # the client gets the node's response
@@ -137,8 +138,9 @@ def test_a_retry_under_a_unique_key_warns(
     fanfold_node, fanfold_client, caplog, answers, key, warns
 ):
     with proxied(fanfold_node, fanfold_client.namespace, *answers) as client:
-        job = client.submit("t", 1, unique={"key": "k"}, key=key)
-    assert (f"has created job {job.id}" in caplog.text) == warns
+        warn_once.cache_clear()
+        client.submit("t", 1, unique={"key": "k"}, key=key)
+    assert ("after a lost response" in caplog.text) == warns
 
 
 @pytest.mark.parametrize("code", ["OVERLOADED", "OUTCOME_UNKNOWN"])
