@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
@@ -173,6 +174,7 @@ func fireTimers(t *txn.Tx) {
 			t.M.Progress.EndTimers()
 			return
 		}
+		lease.Preload(t, t.UpcomingPurges(timer)) // outside the timer's site: it reads other jobs
 		t.M.Progress.BeginTimer(timer)
 		t.Enter(txn.Site{Phase: txn.PhaseTimer, N: uint64(n), Ref: timer.Ref})
 		fireTimer(t, timer)

@@ -193,7 +193,7 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 	t.M.Names.TouchQueue(q)
 }
 
-// Preload reads the jobs of a lane's next tasks into the cache with one iterator. Their keys are
+// Preload reads the jobs of upcoming tasks or timers into the cache with one iterator. Their keys are
 // mostly adjacent, so advancing the iterator is much cheaper than a lookup for each.
 func Preload(t *txn.Tx, items []window.Item) {
 	ids := make([]record.JobID, 0, len(items))

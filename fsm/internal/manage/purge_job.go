@@ -63,7 +63,7 @@ func Purge(t *txn.Tx, j *job.Job) {
 			workflow.DeleteRunInfo(t, j)
 		}
 	} else {
-		t.DropJobData(j.ID)
+		t.DropJobData(j)
 	}
 	t.M.Hooks.EndUndone(t, j)
 	t.Del(record.KeyJob(j.ID))

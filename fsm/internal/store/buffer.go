@@ -88,12 +88,16 @@ func (b *Buffer) SetLast(key, value []byte) { b.newChange(key).Value = value }
 // a key as deleted only if the buffer already had a change for it. visits measures the cost, as in
 // Between.
 func (b *Buffer) DeletePrefix(prefix []byte) (visits int) {
-	end := record.PrefixEnd(prefix)
-	changes, visits := b.Between(prefix, end, 0)
+	b.ranges = append(b.ranges, [2][]byte{prefix, record.PrefixEnd(prefix)})
+	return b.DeleteBuffered(prefix)
+}
+
+// DeleteBuffered deletes the keys with a prefix that were set in this buffer.
+func (b *Buffer) DeleteBuffered(prefix []byte) (visits int) {
+	changes, visits := b.Between(prefix, record.PrefixEnd(prefix), 0)
 	for _, c := range changes {
 		c.Value, c.Deleted = nil, true
 	}
-	b.ranges = append(b.ranges, [2][]byte{prefix, end})
 	return visits
 }
 

@@ -25,6 +25,9 @@ type Options struct {
 	// Still disables the store's periodic work, so that compactions start only after writes. It is
 	// for tests under virtual time.
 	Still bool
+	// LazyExpiry lets Result.NextDueMS be up to 100 ms late for timers that only delete something,
+	// so that they can share a log entry with other work.
+	LazyExpiry bool
 	// CheckInvariants reads the whole state after each Apply and panics if it is inconsistent.
 	// With Still, it skips most of a long run of entries that have no command.
 	CheckInvariants bool

@@ -91,11 +91,18 @@ const (
 )
 
 // timerQueues holds the earliest timers of each key range in memory.
-type timerQueues struct{ elapsed, wall, held *window.Window }
+type timerQueues struct {
+	elapsed, wall, held *window.Window
+	preloaded           window.Item // the last timer that UpcomingPurges has returned
+}
 
 // newTimerQueues returns queues that fill themselves from the store when they are first read.
 func newTimerQueues() timerQueues {
-	return timerQueues{window.NewUnread(timerWindow), window.NewUnread(timerWindow), window.NewUnread(timerWindow)}
+	return timerQueues{
+		elapsed: window.NewUnread(timerWindow),
+		wall:    window.NewUnread(timerWindow),
+		held:    window.NewUnread(timerWindow),
+	}
 }
 
 func (q *timerQueues) of(tag byte) *window.Window {
@@ -195,10 +202,10 @@ func (t *Tx) releasedTimer() (Timer, bool) {
 	return t.firstTimer(record.TagHeld)
 }
 
-// NextDue returns when the next timer is due, in elapsed time, or 0 if there is no timer.
+// NextDue returns when the next timer needs an entry, in elapsed time, or 0 if there is no timer.
 func (t *Tx) NextDue() (due int64) {
 	if x, ok := t.firstTimer(record.TagTimer); ok {
-		due = x.Due
+		due = t.firstUrgent(x.Due)
 	}
 	if w, ok := t.firstTimer(record.TagWall); ok {
 		due = meta.Earliest(due, max(1, t.M.State.Elapsed(w.Due)))

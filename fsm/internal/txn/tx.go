@@ -214,14 +214,7 @@ func (t *Tx) DropPrefix(low []byte) {
 	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
 }
 
-// DropJobData deletes all data of a job with DropPrefix, and hides it from reads for the rest of
-// the entry.
-func (t *Tx) DropJobData(id record.JobID) {
-	t.DropPrefix(record.KeyData(id, 0)[:17])
-	t.NoteDropped(id, true)
-}
-
-// NoteDropped records that a job's data was deleted with DropPrefix, so that reads stop seeing it.
+// NoteDropped records that a job's data was deleted, so that reads stop seeing its stored keys.
 // whole is true for all of its data, and false for only that of a finished run (record.PartsOfRun).
 func (t *Tx) NoteDropped(id record.JobID, whole bool) {
 	if t.dropped == nil {

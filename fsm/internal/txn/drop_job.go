@@ -1,0 +1,56 @@
+package txn
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// One range tombstone deletes a job of any size. But it forces a commit, after which the next read
+// rebuilds Pebble's list of all range tombstones in the memtable, under the apply lock. With a
+// thousand expiring functions a second, that delays every task by milliseconds. So a small job is
+// deleted key by key.
+//
+// Both ways leave the same keys and spend no budget, so replicas need not agree on the way.
+
+const (
+	// maxDroppedKeys and maxDroppedBytes limit what counts as a small job.
+	maxDroppedKeys  = 256
+	maxDroppedBytes = 256 << 10
+	// droppedJobsPerEntry is how many of the largest such jobs an entry reads, since the budget does
+	// not limit that.
+	droppedJobsPerEntry = 64
+)
+
+// DropJobData deletes all data of a job.
+func (t *Tx) DropJobData(j *job.Job) {
+	prefix := record.KeyData(j.ID, 0)[:1+len(j.ID)]
+	if t.mayDropKeys(j) && t.dropStoredKeys(prefix) {
+		t.M.Did.Visits += t.M.Writes.DeleteBuffered(prefix)
+	} else {
+		t.DropPrefix(prefix)
+	}
+	t.NoteDropped(j.ID, true)
+}
+
+// mayDropKeys reports whether to try a scan. That of a large map could pass millions of tombstones
+// before it finds too many keys.
+func (t *Tx) mayDropKeys(j *job.Job) bool {
+	did := &t.M.Did
+	fewKeys := did.KeysRead+did.Skipped < droppedJobsPerEntry*maxDroppedKeys
+	fewBytes := did.BytesRead < droppedJobsPerEntry*maxDroppedBytes
+	return j.Bytes <= maxDroppedBytes && fewKeys && fewBytes
+}
+
+// dropStoredKeys deletes the stored keys with a prefix, and reports false if it has given up.
+func (t *Tx) dropStoredKeys(prefix []byte) (complete bool) {
+	var keys, bytes int
+	complete = true
+	t.scanStored(prefix, record.PrefixEnd(prefix), func(key, value []byte) bool {
+		t.Del(key)
+		keys++
+		bytes += len(value)
+		complete = keys <= maxDroppedKeys && bytes <= maxDroppedBytes
+		return complete
+	})
+	return complete
+}
