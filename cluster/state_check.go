@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/rotation"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -18,7 +19,7 @@ import (
 // memory can make them diverge silently. Nodes therefore compare state hashes.
 //
 // Hashing a whole state of many gigabytes takes minutes, so the leader asks for one key range at a
-// time, through the log, and moves on to the next range after each check. Every replica hashes the
+// time, through the log, and moves on to another range after each check. Every replica hashes the
 // range in the background, from a snapshot at that log index, and asks the voters for their hashes.
 // Each node judges only itself, so a leader that has diverged cannot condemn a healthy follower.
 // The price is detection time: a difference in a single key shows within one pass over the state.
@@ -52,9 +53,9 @@ type stateChecks struct {
 	diverged chan struct{} // capacity 1: this node was just found to have diverged
 
 	mu       sync.Mutex
-	from     []byte // start of the next range; every node tracks it, so a new leader continues the pass
-	verified uint64 // latest index at which this node agreed with a majority
-	disputed uint64 // index of a mismatch that no majority has decided yet; 0 = none
+	cursors  rotation.Cursors // every node tracks them, so a new leader continues the pass
+	verified uint64           // latest index at which this node agreed with a majority
+	disputed uint64           // index of a mismatch that no majority has decided yet; 0 = none
 }
 
 func newStateChecks() *stateChecks {
@@ -70,7 +71,7 @@ func (c *stateChecks) results() (verified, disputed uint64) {
 func (c *stateChecks) nextRange() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.from
+	return c.cursors.From()
 }
 
 func (n *Node) onHash(r fsm.HashResult) { n.queueHash(ownHash{HashResult: r, whole: true}) }
@@ -196,7 +197,7 @@ func (c *stateChecks) record(own ownHash, poll hashPoll) {
 		c.disputed = own.Index
 	}
 	if !own.whole && c.disputed == 0 { // a disputed range is checked again until a majority decides
-		c.from = own.next
+		c.cursors.Advance(own.next)
 	}
 }
 
