@@ -1,7 +1,7 @@
 // Command fanfold-peer runs one benchmark workload against a running cluster. The harness in the
 // peers directory starts it, and runs the same workloads on other task systems; see README.md.
 //
-//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7
+//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7|W8
 //
 // It prints one line of JSON. The cluster must be fresh, because W2 and W7 count all its jobs.
 package main
@@ -34,6 +34,7 @@ type peer struct {
 
 var workloads = map[string]func(context.Context, *peer) (line, error){
 	"W1": enqueue, "W2": drain, "W3": latency, "W4": chains, "W5": mapReduce, "W6": functions, "W7": sustained,
+	"W8": steady,
 }
 
 func main() {
@@ -45,7 +46,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 1 || workloads[args[0]] == nil {
-		return errors.New("name one workload: W1 to W7")
+		return errors.New("name one workload: W1 to W8")
 	}
 	addresses := os.Getenv("PEER_FANFOLD")
 	if addresses == "" {
@@ -73,11 +74,16 @@ func run(args []string) error {
 
 // work starts the worker, and returns a function that stops it.
 func (p *peer) work(ctx context.Context) (stop func() error) {
+	return p.workOn(ctx, concurrency, p.recorder.tasks()...)
+}
+
+// workOn is like work, with other slots and tasks.
+func (p *peer) workOn(ctx context.Context, slots int, tasks ...sdk.Registrable) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	worker := sdk.NewWorker(p.client, sdk.WorkerConfig{
-		Queues: map[string]int{"default": concurrency}, DrainTimeout: 5 * time.Second,
+		Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second,
 	})
-	worker.Register(p.recorder.tasks()...)
+	worker.Register(tasks...)
 	done := make(chan error, 1)
 	go func() { done <- worker.Run(ctx) }()
 	return func() error {

@@ -13,8 +13,8 @@ def payload(h)
 end
 def noop(i) = payload('id' => i, 'kind' => 'noop')
 
-def worker
-  pid = Process.spawn('sidekiq', '-r', File.join(__dir__, 'worker.rb'), '-c', CONC.to_s, '-q', 'default', out: :err, err: :err)
+def worker(threads = CONC)
+  pid = Process.spawn('sidekiq', '-r', File.join(__dir__, 'worker.rb'), '-c', threads.to_s, '-q', 'default', out: :err, err: :err)
   at_exit { Process.kill('KILL', pid) rescue nil }
   Timed.perform_async(payload('id' => 0))
   Sidekiq.redis { |r| r.brpop('res', timeout: 30) } or abort 'no worker'
@@ -174,6 +174,27 @@ def w7
   seconds = now - started
   completed = stop_after(pid, n + 1) - 1 # `worker` has run one job
   { n: n, completed: completed, sustained_per_s: r3(completed / seconds) }
+end
+
+# Submits single jobs for a time, and returns how many left the queue per second. Only every
+# hundredth submission asks for the backlog, and the others wait behind it.
+def submit_steadily(seconds, max_waiting)
+  gate = Mutex.new
+  waiting = backlog
+  submitted, _, took = pool(256, 1 << 40, seconds) do |i|
+    gate.synchronize { sleep 0.005 while (i % 100).zero? && backlog >= max_waiting }
+    Steady.perform_async('pad' => [Random.bytes(720)].pack('m0'))
+  end
+  (submitted + waiting - backlog) / took
+end
+
+def w8
+  threads = 250
+  pid = worker(threads)
+  submit_steadily(20, 1500 - threads)
+  rate = submit_steadily(30, 1500 - threads)
+  stop pid
+  { steady_per_s: r3(rate), slots: threads }
 end
 
 w = ARGV[0]

@@ -4,8 +4,8 @@
 require 'sidekiq'
 require 'json'
 url = "redis://#{ENV.fetch('PEER_REDIS')}/0"
-Sidekiq.configure_client { |c| c.redis = { url: url, size: 70 } }
-Sidekiq.configure_server { |c| c.redis = { url: url, size: 80 } }
+Sidekiq.configure_client { |c| c.redis = { url: url, size: 270 } }
+Sidekiq.configure_server { |c| c.redis = { url: url, size: 270 } }
 Sidekiq.logger.level = Logger::ERROR
 Redis.silence_deprecations = true # Debian's Sidekiq and Redis client would print a warning for every job
 
@@ -15,6 +15,12 @@ class Noop
   include Sidekiq::Worker
   sidekiq_options retry: 0
   def perform(_t) = nil
+end
+
+class Steady
+  include Sidekiq::Worker
+  sidekiq_options retry: 0
+  def perform(_t) = sleep(0.02)
 end
 
 class Timed # the client waits for it on the list `res`

@@ -82,9 +82,14 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 // startWorker starts the worker with the standard tasks and the given ones. The end of a workload
 // stops it.
 func (m *machine) startWorker(ctx context.Context, more ...sdk.Registrable) {
+	m.startWorkerWith(ctx, m.Clients, more...)
+}
+
+// startWorkerWith is startWorker with a number of slots.
+func (m *machine) startWorkerWith(ctx context.Context, slots int, more ...sdk.Registrable) {
 	ctx, m.cancelWorker = context.WithCancel(ctx)
 	m.workerDone = make(chan error, 1)
-	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{Queues: map[string]int{"default": m.Clients}, DrainTimeout: 5 * time.Second})
+	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second})
 	worker.Register(m.times.tasks()...)
 	worker.Register(more...)
 	go func() { m.workerDone <- worker.Run(ctx) }()

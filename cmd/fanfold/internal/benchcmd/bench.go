@@ -23,6 +23,10 @@ import (
 // machine.
 const comparisonSpan = 500 * time.Millisecond
 
+// steadyRounds is the default of --rounds for the steady state, whose turns must be long enough for
+// jobs to reach the disk before they expire.
+const steadyRounds = 6
+
 // maxRounds limits the cost of an estimate, which considers every pair of rounds.
 const maxRounds = 1000
 
@@ -34,7 +38,11 @@ func benchCmd(a *cli.App) *cobra.Command {
 		Short: "Benchmark a temporary cluster on this machine",
 		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
 the nodes. The client and the worker run in this process, so server CPU time covers only the
-nodes. "all" runs every workload except neighbours, failover and backlog.
+nodes. "all" runs every workload except steady, neighbours, failover and backlog.
+
+steady is closest to production: single submissions of 1 KB, tasks of 20 ms, and jobs that expire
+as fast as they arrive. --span is their retention, and it ignores --payload and --clients. With
+--against, it keeps the default span and has 6 rounds.
 
 --against compares this binary's nodes with those of another, using one client. They take turns
 until each speedup but a p99's is known to within 3% at 95% confidence, or for --rounds, which
@@ -45,7 +53,7 @@ takes minutes. As a control, the other binary is also compared with itself.`,
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = bench.All()
 				if config.Against != "" {
-					args = bench.Comparable()
+					args = slices.DeleteFunc(bench.Comparable(), func(name string) bool { return name == bench.Steady })
 				}
 			}
 			for _, name := range args {
@@ -66,8 +74,12 @@ takes minutes. As a control, the other binary is also compared with itself.`,
 				if _, err := exec.LookPath(config.Against); err != nil {
 					return exit.Usagef("--against: %v", err)
 				}
-				if !cmd.Flags().Changed("span") {
+				longTurns := slices.Contains(args, bench.Steady)
+				if !longTurns && !cmd.Flags().Changed("span") {
 					config.Span = comparisonSpan
+				}
+				if longTurns && !cmd.Flags().Changed("rounds") {
+					config.Rounds = steadyRounds
 				}
 			}
 			config.Workloads = args
