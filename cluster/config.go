@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
@@ -172,6 +173,8 @@ type Config struct {
 	// true, the lease ends first, so that the work runs again. It is for fault injection, and may be
 	// called concurrently.
 	DropLease func(m *fsm.Machine, task fsm.TaskRef, step string) bool
+	// Faults delays and drops the messages of workers and clients; nil outside fault injection.
+	Faults api.Faults
 	// CacheBytes is the size of the state's block cache; 0 selects the default of package fsm.
 	CacheBytes int64
 	// MemoryBytes is the memory limit of the process, to which caches and queues are sized; 0: none.

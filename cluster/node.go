@@ -208,6 +208,7 @@ func (n *Node) apiConfig() api.Config {
 		Zones:        n.cfg.zones,
 		Acknowledged: n.cfg.Acknowledged,
 		DropLease:    n.cfg.DropLease,
+		Faults:       n.cfg.Faults,
 		NewMetrics:   n.newMetrics,
 		History:      n.history.Store,
 		Changes:      n.changesAfter,

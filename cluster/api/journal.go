@@ -121,7 +121,7 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 		cmds, fences = append(cmds, cmd), append(fences, f)
 	}
 	w.out.Answer(rejected)
-	w.dropLeases(cmds, fences)
+	w.disturbIncoming(cmds, fences)
 	return w.out.WriteJournals(ctx, cmds, fences)
 }
 

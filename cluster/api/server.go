@@ -74,6 +74,8 @@ type Config struct {
 	Acknowledged func(ids []string)
 	// DropLease is cluster.Config.DropLease; may be nil.
 	DropLease func(m *fsm.Machine, task fsm.TaskRef, step string) bool
+	// Faults is cluster.Config.Faults; may be nil.
+	Faults Faults
 	// Streams and Memory limit all requests together. Default: the limits of a node with ample
 	// resources.
 	Streams *capacity.Streams

@@ -54,6 +54,16 @@ func submissionQueues(e *affectedQueues, msg proto.Message) {
 func (s *server) submitJobs(
 	ctx context.Context, eng *engine.Engine, req *apiv1.SubmitJobsRequest,
 ) (*apiv1.SubmitJobsResponse, error) {
+	res, err := s.storeJobs(ctx, eng, req)
+	if err == nil && s.cfg.Faults != nil {
+		err = s.disturbSubmitted(ctx, req, res)
+	}
+	return res, err
+}
+
+func (s *server) storeJobs(
+	ctx context.Context, eng *engine.Engine, req *apiv1.SubmitJobsRequest,
+) (*apiv1.SubmitJobsResponse, error) {
 	if err := checkSubmit(req); err != nil {
 		return nil, err
 	}

@@ -280,7 +280,7 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		cmds, fences = deferResults(eng, cmds, fences, &wrong)
 	}
 	w.out.Answer(wrong)
-	w.dropLeases(cmds, fences)
+	w.disturbIncoming(cmds, fences)
 	return w.out.Report(ctx, cmds, fences)
 }
 
@@ -310,6 +310,9 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 			return nil
 		}
 		if err != nil {
+			return err
+		}
+		if err := w.disturbOutgoing(ctx, &o); err != nil {
 			return err
 		}
 		if err := w.sendAll(send, &o, beat); err != nil {

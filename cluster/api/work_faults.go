@@ -2,17 +2,65 @@ package api
 
 import (
 	"cmp"
+	"context"
+	"slices"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
+
+// Faults lets a chaos test disturb a leader's traffic. Its methods are called concurrently.
+type Faults interface {
+	// Incoming sees a worker's reports and journal writes before they are proposed.
+	Incoming(cmds []*fsmpb.Command, fences []fsm.Fence)
+	// Outgoing may change what is about to be sent to a worker. An error ends the stream or poll.
+	Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Stream, o *engine.Outgoing) error
+	// Stalled reports whether a polling worker must not yet learn that it has lost a lease.
+	Stalled(fsm.Fence) bool
+	// Submitted may delay the response to a committed submission, or replace it by an error.
+	Submitted(ctx context.Context, m *fsm.Machine, req *apiv1.SubmitJobsRequest, res *apiv1.SubmitJobsResponse) error
+}
+
+func (w *workerConn) disturbIncoming(cmds []*fsmpb.Command, fences []fsm.Fence) {
+	if w.s.cfg.DropLease != nil {
+		w.dropLeases(cmds, fences)
+	}
+	if w.s.cfg.Faults != nil {
+		w.s.cfg.Faults.Incoming(cmds, fences)
+	}
+}
+
+func (w *workerConn) disturbOutgoing(ctx context.Context, o *engine.Outgoing) error {
+	if w.s.cfg.Faults == nil {
+		return nil
+	}
+	return w.s.cfg.Faults.Outgoing(ctx, w.s.host.Machine(), w.out, o)
+}
+
+// disturbSubmitted does not let a withheld response hold up the node's shutdown.
+func (s *server) disturbSubmitted(ctx context.Context, q *apiv1.SubmitJobsRequest, r *apiv1.SubmitJobsResponse) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if serving, ok := ctx.Value(servingKey{}).(context.Context); ok {
+		defer context.AfterFunc(serving, cancel)()
+	}
+	return s.cfg.Faults.Submitted(ctx, s.host.Machine(), q, r)
+}
+
+func (s *server) withoutStalled(fences []*apiv1.Fence) []*apiv1.Fence {
+	if s.cfg.Faults == nil {
+		return fences
+	}
+	stalled := func(f *apiv1.Fence) bool { return s.cfg.Faults.Stalled(convert.ParseFence(f)) }
+	return slices.DeleteFunc(slices.Clone(fences), stalled)
+}
 
 // dropLeases applies Config.DropLease to commands that are about to be queued. Those that it picks
 // then arrive too late, like those of a worker that was frozen.
 func (w *workerConn) dropLeases(cmds []*fsmpb.Command, fences []fsm.Fence) {
-	if w.s.cfg.DropLease == nil {
-		return
-	}
 	for i, c := range cmds {
 		task, step := cmp.Or(c.GetCompleteTask().GetTask(), c.GetCompleteItems().GetTask()), ""
 		for _, r := range c.GetWriteJournal().GetRecords() {

@@ -44,6 +44,7 @@ func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.Poll
 	if err != nil {
 		return nil, err
 	}
+	welcome.Drop = s.withoutStalled(welcome.Drop)
 	known := make(map[fsm.Fence]bool, len(q.GetRevoked()))
 	for _, f := range q.GetRevoked() {
 		known[convert.ParseFence(f)] = true
@@ -104,6 +105,9 @@ func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[f
 		if err := w.out.Take(&o); err != nil {
 			return all, err
 		}
+		if err := w.disturbOutgoing(ctx, &o); err != nil {
+			return all, err
+		}
 		all.Grants, all.Revokes = o.Grants, append(all.Revokes, o.Revokes...)
 		if len(o.Grants) > 0 || slices.ContainsFunc(o.Revokes, func(r fsm.Revoke) bool { return !known[r.Fence] }) {
 			return all, nil
@@ -156,7 +160,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		}
 		res.Acks = append(res.Acks, convert.Acks(o.Acks)...)
 	}
-	res.Revokes, err = s.revokesOf(out.Session(), q.GetHeld(), out.Overdue())
+	res.Revokes, err = s.revokesOf(out.Session(), s.withoutStalled(q.GetHeld()), out.Overdue())
 	return res, err
 }
 
