@@ -24,9 +24,10 @@ func appCommand(prefix []string) *cobra.Command {
 	c := sandbox.Config{App: app}
 	cmd := &cobra.Command{
 		Use: "app --worker COMMAND [--load COMMAND] [--check COMMAND]", Short: "Chaos-test your own application", Args: cobra.NoArgs,
-		Long: `Runs three nodes and several copies of your worker, kills, freezes and redeploys both, and makes
-some tasks run twice. The commands are run by sh. They find the cluster in FANFOLD_ADDR, and share
-the empty directory FANFOLD_CHAOS_DIR.`,
+		Long: `Runs three nodes and several copies of your worker, and kills, freezes and redeploys both. It
+repeats, moves and stalls each task and step, and withholds the acknowledgment of a submission.
+The verdict says what was covered. The commands are run by sh. They find the cluster in
+FANFOLD_ADDR, and share the empty directory FANFOLD_CHAOS_DIR.`,
 		Example: "  fanfold chaos app --worker './shop worker' --load './shop load' --check './shop audit'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -60,11 +61,13 @@ the empty directory FANFOLD_CHAOS_DIR.`,
 func givenFlags(cmd *cobra.Command) (text string) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed && f.Name != "seed" && f.Name != "dir" {
-			text += fmt.Sprintf(" --%s='%s'", f.Name, strings.ReplaceAll(f.Value.String(), "'", `'\''`))
+			text += fmt.Sprintf(" --%s=%s", f.Name, shellQuote(f.Value.String()))
 		}
 	})
 	return text
 }
+
+func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
 func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) error {
 	executable, err := os.Executable()
@@ -77,6 +80,7 @@ func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) erro
 	if err != nil {
 		return &Error{CodeFailed, err}
 	}
+	c.App.Inspect = "fanfold dev --nodes 3 --data " + shellQuote(c.Dir)
 	c.Command = append([]string{executable}, prefix...)
 	c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
 	c.Ready = func(api []string) { c.Note("FANFOLD_ADDR=%s\nDashboard: http://%s/", strings.Join(api, ","), api[0]) }
@@ -85,11 +89,11 @@ func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) erro
 		return &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
 	}
 	report.PrintVerdict(cmd.OutOrStdout(), *found.Verdict, c.Dir)
-	switch verdict := report.Conclude(*found.Verdict); verdict.Result {
+	switch report.Conclude(*found.Verdict).Result {
 	case report.Failed:
 		return &Error{CodeViolated, fmt.Errorf("the test has failed; the evidence is in %s", c.Dir)}
 	case report.Inconclusive:
-		return &Error{CodeInvalid, errors.New("the run is inconclusive: " + verdict.Sentence)}
+		return &Error{CodeInvalid, errors.New("the run is inconclusive: " + strings.Join(found.Verdict.Invalid, "; "))}
 	}
 	return nil
 }

@@ -54,12 +54,18 @@ func CodeOf(err error) int {
 func Command(use string, prefix ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use: use, Short: "Run fault-injection tests against a local cluster",
-		Long: `Starts nodes and workers as separate processes on a network that can be partitioned and delayed.
-Runs a workload, injects and heals faults, and checks what clients observed against the
-committed log.`,
+		Long: `Starts a local cluster and workers as separate processes, injects faults, and checks the outcome.
+"app" tests your own application. "run" tests Fanfold on your hardware, with a built-in workload.
+Neither touches an existing cluster. The second group of commands is for developing Fanfold.`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
-	root.AddCommand(appCommand(prefix), runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(),
+	forUsers := &cobra.Group{ID: "users", Title: "Commands"}
+	root.AddGroup(forUsers)
+	for _, cmd := range []*cobra.Command{appCommand(prefix), runCommand(prefix), listCommand()} {
+		cmd.GroupID = forUsers.ID
+		root.AddCommand(cmd)
+	}
+	root.AddCommand(matrixCommand(prefix), bugbankCommand(), digestCommand(),
 		simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
 	root.AddCommand(faultCommands(prefix)...)
 	return root

@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/archive"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
@@ -46,8 +47,7 @@ func withArchive(kept string, open func(string) (cluster.LogStores, error)) func
 func nodeCommand() *cobra.Command {
 	c := cluster.Config{Version: "chaos", TrailingLogs: wholeLog}
 	var peers []string
-	var doors, kept, vitals, logStore, acks string
-	var repeat bool
+	var doors, kept, vitals, logStore, acks, aimDir string
 	var installFaults func(context.Context, *cluster.Config, walOpener) error
 	cmd := &cobra.Command{
 		Use: "node", Hidden: true, Args: cobra.NoArgs,
@@ -85,8 +85,10 @@ func nodeCommand() *cobra.Command {
 					return err
 				}
 			}
-			if repeat {
-				sandbox.RepeatTasks(&c)
+			if aimDir != "" {
+				injector := aim.NewInjector(aim.Dir(aimDir))
+				c.DropLease = injector.DropLease
+				c.Faults = injector
 			}
 			own := func(fs vfs.FS) func(string) (cluster.LogStores, error) {
 				return withArchive(kept, cluster.WALLogsOn(fs, segmentBytes))
@@ -121,7 +123,7 @@ func nodeCommand() *cobra.Command {
 	f.StringVar(&doors, "doors", "", "proxies for the other nodes, as address=proxy,...")
 	f.StringVar(&vitals, "vitals", "", "file that receives the process's resource use twice a second")
 	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
-	f.BoolVar(&repeat, sandbox.RepeatFlag, false, "run some tasks twice, in a sandbox")
+	f.StringVar(&aimDir, aim.Flag, "", "directory that controls the faults aimed at tasks, in a sandbox")
 	f.StringVar(&logStore, "log-store", "wal", "Raft log store of a new node")
 	f.StringVar(&kept, "archive", "", "directory for truncated log entries")
 	f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "log entries kept for lagging followers")

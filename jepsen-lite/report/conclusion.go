@@ -58,6 +58,9 @@ func Conclude(r Run) Conclusion {
 				program, r.Workload)
 		}
 	}
+	if len(r.Untested) > 0 {
+		c.Sentence += ". GAPS: " + plain(strings.Join(r.Untested, "; "))
+	}
 	outage := "without progress, starting at " + seconds(r.Outage.Begin)
 	if len(r.Outage.Faults) > 0 {
 		outage += " (" + strings.Join(r.Outage.Faults, ", ") + ")"
@@ -84,15 +87,19 @@ func Conclude(r Run) Conclusion {
 // PrintVerdict writes the invariants of a run and then its verdict, so that the verdict stays on the
 // screen. dir has the run's files.
 func PrintVerdict(w io.Writer, r Run, dir string) {
-	PrintInvariants(w, r.Verdicts)
 	c := Conclude(r)
+	printCoverage(w, r.Coverage, c.Result == Failed)
+	PrintInvariants(w, r.Verdicts)
 	fmt.Fprintf(w, "\n%s: %s\n", strings.ToUpper(c.Result), c.Sentence)
 	for _, f := range c.Figures {
-		fmt.Fprintf(w, "  %-17s %8s  %s\n", f.Label, f.Value, f.Detail)
+		fmt.Fprintf(w, "  %-17s %8s  %s\n", f.Label, f.Value, plain(f.Detail))
 	}
 	fmt.Fprintf(w, "\nevidence:  %s\n", dir)
 	fmt.Fprintf(w, "report:    %s\n", filepath.Join(dir, "report.html"))
 	fmt.Fprintf(w, "again:     %s\n", r.Again)
+	if r.Inspect != "" && c.Result != Passed {
+		fmt.Fprintf(w, "dashboard: %s\n", r.Inspect)
+	}
 }
 
 // faultKinds counts faults by nemesis, in the order of their first injection.

@@ -73,8 +73,13 @@ func PrintInvariants(w io.Writer, verdicts []evidence.Verdict) {
 				mark = "VIOLATED"
 			}
 			fmt.Fprintf(w, "  %-3s %-8s %8d  %s\n", v.ID, mark, v.Count, v.Rule)
-			for _, line := range v.Violations {
-				fmt.Fprintf(w, "        %s\n", strings.ReplaceAll(line, "\n", "\n        "))
+			for _, text := range v.Violations {
+				for line := range strings.SplitSeq(text, "\n") {
+					fmt.Fprintf(w, "        %s\n", plain(line))
+				}
+			}
+			if more := v.Total - len(v.Violations); more > 0 {
+				fmt.Fprintf(w, "        and %d more\n", more)
 			}
 		}
 	}

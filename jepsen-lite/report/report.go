@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
@@ -38,6 +39,11 @@ type Run struct {
 	// Title and Jobs replace Workload and Submissions for a run of the user's own application.
 	Title string
 	Jobs  []Figure
+	// The rest is only for such a run.
+	Coverage   []*coverage.Row
+	Untested   []string // the gaps in the coverage
+	Unfinished []string // jobs, each with its reason
+	Inspect    string   // the command that reopens the cluster
 }
 
 //go:embed page.html
@@ -80,6 +86,7 @@ type pageView struct {
 	Title    string
 	Entries  int
 	Overview *picture
+	Covered  []coverageLine
 	First    *explanation
 	Groups   []group
 	Idle     []evidence.Verdict
@@ -112,6 +119,9 @@ func count(ops []history.Op) (all []counts) {
 	return all
 }
 
+// maxUnfinished limits the jobs that the page explains.
+const maxUnfinished = 1000
+
 func view(r Run, e *evidence.Evidence) *pageView {
 	v := &pageView{Run: r, Conclusion: Conclude(r), Counts: count(e.Ops), Entries: len(e.Ledger.Entries), First: explain(r.Verdicts, e)}
 	v.Title = "Workload " + r.Workload + " without faults"
@@ -120,6 +130,8 @@ func view(r Run, e *evidence.Evidence) *pageView {
 	}
 	v.Title = cmp.Or(r.Title, v.Title)
 	v.Groups, v.Idle = byTopic(r.Verdicts)
+	v.Covered = coverageLines(r.Coverage)
+	v.Unfinished = r.Unfinished[:min(len(r.Unfinished), maxUnfinished)]
 	if e.Load > 0 {
 		v.Overview, v.Pictures = draw(r, e)
 	}
@@ -132,11 +144,16 @@ func draw(r Run, e *evidence.Evidence) (overview *picture, others []picture) {
 	c := canvas{until: e.Load, faults: r.Faults, leaders: r.Leaders}
 	width := bucketWidth(e.Load)
 	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load })
+	completions := timeline.Completions(e.Ledger.Entries, e.Start)
+	legend := " per second, in intervals of " + seconds(width) + ". Red bands are faults. " +
+		"A leader's bar spans the entries that were committed in its term."
+	if r.Jobs != nil { // the operations are those of the test's own probe
+		chart := c.overview(nil, completions, r.Outage, width)
+		return &picture{About: "Your application's completed tasks" + legend, SVG: chart}, nil
+	}
 	overview = &picture{
-		About: "Successful client operations (solid) and completed tasks (pale, stacked) per second, in intervals of " + seconds(width) +
-			". Red bands are faults. " +
-			"A leader's bar spans the entries that were committed in its term.",
-		SVG: c.overview(loaded, timeline.Completions(e.Ledger.Entries, e.Start), r.Outage, width),
+		About: "Successful client operations (solid) and completed tasks (pale, stacked)" + legend,
+		SVG:   c.overview(loaded, completions, r.Outage, width),
 	}
 	others = []picture{{
 		"Operations by client",

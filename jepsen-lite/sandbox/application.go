@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -28,8 +29,8 @@ type Application struct {
 	Time, Settle time.Duration
 	// Unless these are set, such a job fails the run.
 	AllowFailed, AllowUnfinished bool
-	// Again is the command that repeats the run.
-	Again string
+	// Again is the command that repeats the run, and Inspect the one that reopens its cluster.
+	Again, Inspect string
 }
 
 // commandTimeout limits the check, and the start of the workers, which may have to be compiled.
@@ -42,7 +43,8 @@ const (
 	hintDelay = 10 * time.Second
 )
 
-func (r *run) appDir() string { return filepath.Join(r.Dir, "app") }
+func (r *run) appDir() string  { return filepath.Join(r.Dir, "app") }
+func (r *run) aimDir() aim.Dir { return aim.Dir(filepath.Join(r.Dir, "aim")) }
 
 // testApplication runs the workers and the load under faults, and then the check. An interruption
 // ends only the faults and the wait for jobs.
@@ -60,6 +62,7 @@ func (r *run) testApplication(ctx context.Context) error {
 		return err
 	}
 	r.Note("Waiting for the jobs to finish.")
+	r.aimDir().AwaitStalls(context.WithoutCancel(ctx)) // first, since they may submit jobs
 	for deadline := time.Now().Add(r.App.Settle); ; {
 		r.settled = time.Now()
 		if !r.hasRunningJobs(ctx) || time.Now().After(deadline) || !wait.Sleep(ctx, 200*time.Millisecond) {
@@ -114,17 +117,15 @@ func (r *run) sessionsOpened(ctx context.Context) uint64 {
 }
 
 func (r *run) loadUnderFaults(ctx context.Context) error {
+	if err := r.aimDir().Start(r.App.Time); err != nil {
+		return err
+	}
 	if r.App.Load != "" {
 		load, err := r.startCommand("load", r.App.Load)
 		if err != nil {
 			return err
 		}
-		defer func() {
-			if !load.running() && load.err != nil {
-				r.exits.Violate(load.failure())
-			}
-			load.stop()
-		}()
+		defer r.endLoad(load)
 	}
 	r.start = time.Now()
 	probed, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -134,7 +135,28 @@ func (r *run) loadUnderFaults(ctx context.Context) error {
 	defer stop()
 	faulty, cancel := context.WithTimeout(ctx, r.App.Time)
 	defer cancel()
-	return errors.Join(r.injectFaults(faulty), r.reviveWorkers())
+	err := r.injectFaults(faulty)
+	r.endedEarly = !errors.Is(faulty.Err(), context.DeadlineExceeded)
+	return errors.Join(err, r.aimDir().Stop(), r.reviveWorkers())
+}
+
+// exitDelay is how long a load may take to exit after an error.
+const exitDelay = 2 * time.Second
+
+// endLoad stops the load. Giving up on a submission that gets no answer is not a bug.
+func (r *run) endLoad(load *command) {
+	defer load.stop()
+	if load.running() || load.err == nil {
+		return
+	}
+	r.loadGaveUp = slices.ContainsFunc(r.aimDir().Submissions().Lost, func(lost aim.Submission) bool {
+		return load.ended.After(lost.Begin) && load.ended.Before(lost.End.Add(exitDelay))
+	})
+	if r.loadGaveUp {
+		r.Note("Warning: while an acknowledgment was withheld, %s", load.failure())
+	} else {
+		r.exits.Violate(load.failure())
+	}
 }
 
 // probe records when the cluster answers, since the user's clients keep no history.

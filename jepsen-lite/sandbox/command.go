@@ -25,6 +25,7 @@ type command struct {
 	cmd       *exec.Cmd
 	done      chan struct{} // closed when every process that has its output has ended
 	err       error         // valid after done
+	ended     time.Time     // likewise
 }
 
 func (r *run) startCommand(name, line string) (*command, error) {
@@ -46,6 +47,7 @@ func (r *run) startCommand(name, line string) (*command, error) {
 		defer close(c.done)
 		defer log.Close()
 		c.err = c.cmd.Wait()
+		c.ended = time.Now()
 	}()
 	return c, nil
 }

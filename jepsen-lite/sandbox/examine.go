@@ -86,13 +86,27 @@ func (r *run) listUnsuccessful(m *fsm.Machine) error {
 				}
 				r.report.Failed = append(r.report.Failed, text)
 			case !j.State.Ended() && (r.settled.IsZero() || j.CreatedMS < r.settled.UnixMilli()):
-				r.report.Unfinished = append(r.report.Unfinished, text)
+				r.report.Unfinished = append(r.report.Unfinished, text+": "+whyUnfinished(v, j.ID))
 			}
 		}
 		if after = next; err != nil || after.IsZero() {
 			return err
 		}
 	}
+}
+
+// whyUnfinished returns the cause that `fanfold explain` shows.
+func whyUnfinished(v *fsm.View, id fsm.JobID) string {
+	chain, err := v.Chain(id, "", nil)
+	if err != nil {
+		return err.Error()
+	}
+	cause := chain[len(chain)-1]
+	text := fmt.Sprintf("step %s: %.600s", cause.Step, cause.Reasons[0].Text)
+	if cause.Job != id {
+		return fmt.Sprintf("it waits for job %s, %s", cause.Job, text)
+	}
+	return text
 }
 
 // hashes returns the state hash of each node at one log index.

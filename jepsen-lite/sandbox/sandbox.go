@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -53,6 +55,11 @@ type run struct {
 	evidence       evidence.Evidence
 	exits, checked evidence.Verdict
 	settled        time.Time // later jobs have had no time to finish
+	kinds          []nemesis.Nemesis
+	endedEarly     bool // before Application.Time
+	loadGaveUp     bool // it has exited on a lost acknowledgment
+	submissions    aim.Submissions
+	covered        *coverage.Table
 }
 
 // Run injects faults until ctx is done. It then heals the cluster, stops it and examines its log.
@@ -61,7 +68,7 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	acks := filepath.Join(c.Dir, "acknowledged.txt")
 	args := []string{"--" + AcksFlag, acks}
 	if c.App != nil {
-		args = append(args, "--"+RepeatFlag)
+		args = append(args, "--"+aim.Flag, string(r.aimDir()))
 	}
 	r.site, err = site.New(site.Config{
 		Dir: c.Dir, Nodes: len(c.Addresses) / 2, Addresses: c.Addresses, Command: c.Command, NodeArgs: args,
@@ -104,6 +111,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 	pause := time.Second
 	if r.App != nil {
 		kinds, err = r.applicationFaults()
+		r.kinds = kinds
 		pause /= 2
 	}
 	if err != nil {

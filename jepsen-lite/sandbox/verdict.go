@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"time"
+	"strings"
 
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
@@ -17,20 +20,35 @@ import (
 func (r *run) judge(replay *ledger.Ledger) error {
 	e := &r.evidence
 	e.Ledger, e.Start, e.Load = replay, r.start, r.report.Duration
-	completions := timeline.Completions(replay.Entries, r.start)
+	injector := aim.NewInjector(r.aimDir())
+	r.covered = coverage.Count(replay.Entries, func(t fsm.TaskRef) bool { return injector.Spares(replay.Machine, t) })
+	r.submissions = r.aimDir().Submissions()
+	r.observeFreezes()
 	run := &report.Run{
 		Title: "Chaos test of " + r.App.Worker, Nodes: len(r.site.Nodes), Workers: r.App.Workers, LogStore: "wal", Seed: r.Seed,
-		Seconds: e.Load.Seconds(), Again: r.App.Again, Faults: e.Faults, Verdicts: r.verdicts(), Jobs: r.figures(),
+		Seconds: e.Load.Seconds(), Again: r.App.Again, Faults: r.allFaults(), Verdicts: r.verdicts(), Jobs: r.figures(),
 		Gaps: timeline.Gaps(e.Ops, e.Faults, e.Load), Outage: timeline.Outage(e.Ops, nil, e.Faults, e.Load),
-		Leaders: timeline.Leaders(replay.Entries, e.Samples, r.start),
-	}
-	if len(e.Faults) == 0 {
-		run.Invalid = []string{"no fault was injected: increase --time"}
-	} else if !slices.ContainsFunc(completions, func(at time.Duration) bool { return at > e.Faults[0].Begin }) {
-		run.Invalid = []string{"no task finished after the first fault: use a --load command that keeps submitting jobs"}
+		Leaders:    timeline.Leaders(replay.Entries, e.Samples, r.start),
+		Invalid:    r.whyInconclusive(timeline.Completions(replay.Entries, r.start)),
+		Coverage:   r.covered.Rows,
+		Untested:   r.gaps(),
+		Unfinished: r.report.Unfinished,
+		Inspect:    r.App.Inspect,
 	}
 	r.report.Verdict = run
 	return report.Write(filepath.Join(r.Dir, "report.html"), *run, e)
+}
+
+// allFaults adds the lost acknowledgments to the faults of processes.
+func (r *run) allFaults() []evidence.Fault {
+	all := slices.Clone(r.evidence.Faults)
+	for _, lost := range r.submissions.Lost {
+		all = append(all, evidence.Fault{
+			Nemesis: "lost-ack", Target: lost.Workflow, Begin: lost.Begin.Sub(r.start), End: lost.End.Sub(r.start),
+			Effect: "job " + lost.Job + " was stored, and its acknowledgment withheld",
+		})
+	}
+	return all
 }
 
 func (r *run) verdicts() []evidence.Verdict {
@@ -51,18 +69,27 @@ func (r *run) verdicts() []evidence.Verdict {
 	if !r.App.AllowUnfinished {
 		add("Y3", "every job finishes after the faults (see --settle and --allow-unfinished)", found.Acknowledged, found.Unfinished)
 	}
+	var holds []string
+	for _, h := range r.covered.Holds {
+		if !h.Nondeterministic {
+			continue
+		}
+		text := fmt.Sprintf("job %s of %s was held at entry %d: %.600s", h.Job, h.Task, h.Entry, h.Reason)
+		holds = append(holds, text)
+	}
+	if r.covered.Total(coverage.Held).Applies {
+		add("Y5", "no job is held for nondeterminism", found.Acknowledged, holds)
+	}
 	return slices.DeleteFunc(all, func(v evidence.Verdict) bool { return v.Idle() })
 }
 
 func (r *run) figures() []report.Figure {
-	found, lost, released := &r.report, 0, 0
-	for _, t := range found.Repeats {
-		lost, released = lost+t.LostLease, released+t.Released
+	found := &r.report
+	var withheld []string
+	for _, lost := range r.submissions.Lost {
+		withheld = append(withheld, fmt.Sprintf("job %s of %s", lost.Job, lost.Workflow))
 	}
-	repeated := fmt.Sprintf("%d on purpose or released by their worker, %d after a lost worker", released, lost)
-	if r.App.Check == "" {
-		repeated += "; without --check, their effects are not verified"
-	}
+	repeated := r.covered.Total(coverage.Repeated).Count
 	figure := func(label string, n int, detail string, bad bool) report.Figure {
 		return report.Figure{Label: label, Value: strconv.Itoa(n), Detail: detail, Bad: bad && n > 0}
 	}
@@ -70,6 +97,7 @@ func (r *run) figures() []report.Figure {
 		figure("jobs acknowledged", found.Acknowledged, fmt.Sprintf("%d of them lost", len(found.Lost)), len(found.Lost) > 0),
 		figure("jobs failed", len(found.Failed), "not counting child jobs", !r.App.AllowFailed),
 		figure("jobs unfinished", len(found.Unfinished), "when the run ended", !r.App.AllowUnfinished),
-		figure("tasks repeated", lost+released, repeated, false),
+		figure("tasks repeated", repeated, "ran again after a success, steps included", false),
+		figure("acks withheld", len(withheld), strings.Join(withheld, ", "), false),
 	}
 }

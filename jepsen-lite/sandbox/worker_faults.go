@@ -3,6 +3,7 @@ package sandbox
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
@@ -12,6 +13,8 @@ import (
 
 // freezeTime exceeds the default lease, so that a worker wakes up with tasks that others have taken.
 const freezeTime = 17 * time.Second
+
+const freezeFault = "freeze-worker"
 
 type healFunc = func(context.Context) (effect string, err error)
 
@@ -25,7 +28,7 @@ func (r *run) applicationFaults() ([]nemesis.Nemesis, error) {
 	return []nemesis.Nemesis{
 		nodes[0], {Name: "kill-worker", Least: 300 * time.Millisecond, Most: 2 * time.Second, Strike: r.killWorker},
 		nodes[1], {Name: "deploy", Most: time.Second, Strike: r.deploy},
-		nodes[2], {Name: "freeze-worker", Least: freezeTime, Most: freezeTime + time.Second, Strike: r.freezeWorker},
+		nodes[2], {Name: freezeFault, Least: freezeTime, Most: freezeTime + time.Second, Strike: r.freezeWorker},
 		nodes[3], nodes[4],
 	}, nil
 }
@@ -63,8 +66,18 @@ func (r *run) freezeWorker(_ context.Context, _ *site.Site, random *rand.Rand) (
 	w.signal(signalFreeze)
 	return w.name, func(context.Context) (string, error) {
 		w.signal(signalThaw)
-		return "continued after SIGSTOP", nil
+		return "", nil // see observeFreezes
 	}, nil
+}
+
+// observeFreezes sets the effect of the freezes that have outlasted their worker's lease.
+func (r *run) observeFreezes() {
+	for i, f := range r.evidence.Faults {
+		during := func(at time.Time) bool { return at.Sub(r.start) > f.Begin && at.Sub(r.start) < f.End }
+		if f.Nemesis == freezeFault && slices.ContainsFunc(r.covered.Expiries, during) {
+			r.evidence.Faults[i].Effect = "the worker's session expired"
+		}
+	}
 }
 
 // deploy replaces the workers in two waves, so that its length does not depend on their number.

@@ -4,8 +4,10 @@ package benchcmd
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -20,7 +22,12 @@ func Commands(a *cli.App) []*cobra.Command {
 // chaosCmd embeds the jepsen-lite commands, and passes on their exit codes.
 func chaosCmd() *cobra.Command {
 	cmd := chaos.Command("chaos", "chaos")
-	cmd.Example = cli.Examples("fanfold chaos run --nemesis kill-leader", "fanfold chaos sim --seeds 100")
+	cmd.Example = cli.Examples(
+		"fanfold chaos app --worker './shop worker' --load './shop load' --check './shop audit'",
+		"fanfold chaos run --nemesis kill-leader")
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return exit.With(exit.Usage, chaosFlagHint(cmd, err), err)
+	})
 	addChaosExamples(cmd)
 	for _, sub := range cmd.Commands() {
 		run := sub.RunE
@@ -37,6 +44,26 @@ func chaosCmd() *cobra.Command {
 		}
 	}
 	return cmd
+}
+
+// chaosFlagHint names the commands for users that have a flag which was given to another, if any do.
+func chaosFlagHint(chaos *cobra.Command, err error) string {
+	var unknown *pflag.NotExistError
+	if !errors.As(err, &unknown) {
+		return ""
+	}
+	flag := unknown.GetSpecifiedName()
+	var owners []string
+	for _, sub := range chaos.Commands() {
+		forUsers := sub.GroupID != ""
+		if forUsers && sub.Flags().Lookup(flag) != nil {
+			owners = append(owners, "`"+sub.CommandPath()+" --"+flag+"`")
+		}
+	}
+	if len(owners) == 0 {
+		return ""
+	}
+	return "did you mean " + strings.Join(owners, " or ") + "?"
 }
 
 // addChaosExamples gives examples to the descendants of cmd, which jepsen-lite declares.

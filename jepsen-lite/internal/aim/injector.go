@@ -1,0 +1,155 @@
+// Package aim injects the faults of `fanfold chaos app` that are aimed at one step or submission,
+// which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
+//
+// Each fault is one that a slow network or a frozen process can cause, and none counts as an attempt.
+package aim
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// Flag is the flag of the node command that names the [Dir].
+const Flag = "aim"
+
+const (
+	// oneIn is the share of a step's runs that get each fault in the long run.
+	oneIn = 20
+	// evictionPause limits the stalls and moves at one point. Each delays a worker's other messages
+	// by a commit.
+	evictionPause = 200 * time.Millisecond
+	// maxPoints limits the points of one task, since a step's name may contain an ID.
+	maxPoints = 200
+	// maxRemembered limits each cache.
+	maxRemembered = 10_000
+)
+
+// Injector is the faults of one node. It implements api.Faults.
+type Injector struct {
+	dir  Dir
+	draw func(n int) int // a random number below n
+
+	mu          sync.Mutex // guards what follows
+	term        uint64     // of tallies
+	tallies     map[string]map[point]*tally
+	graphs      map[string]*dag.Graph
+	writes      map[fsm.Fence]write  // those that are not answered yet
+	lastSession map[fsm.JobID]uint64 // where the job's latest step ran
+	stalls      map[fsm.Fence]*stall
+	wakeUps     map[uint64]*time.Timer // by session
+	considered  map[string]time.Time   // when a submission of the workflow was last a candidate
+}
+
+// NewInjector returns an injector that follows the plan in dir.
+func NewInjector(dir Dir) *Injector {
+	return &Injector{
+		dir:         dir,
+		draw:        rand.IntN,
+		tallies:     map[string]map[point]*tally{},
+		graphs:      map[string]*dag.Graph{},
+		writes:      map[fsm.Fence]write{},
+		lastSession: map[fsm.JobID]uint64{},
+		stalls:      map[fsm.Fence]*stall{},
+		wakeUps:     map[uint64]*time.Timer{},
+		considered:  map[string]time.Time{},
+	}
+}
+
+// point is a place in a task's code at which faults are aimed.
+type point struct {
+	step  string // of the graph
+	entry string // of a function's journal: the latest one
+}
+
+// tally counts what has happened at a point.
+type tally struct {
+	results, passes, evictions int
+	evicted                    time.Time
+}
+
+// tallyOf starts anew in each term, because a failover may have lost the faults of the last one.
+// Precondition: mu is held.
+func (in *Injector) tallyOf(m *fsm.Machine, task string, at point) *tally {
+	if _, term := m.Applied(); term != in.term {
+		in.term = term
+		clear(in.tallies)
+	}
+	if in.tallies[task] == nil {
+		remember(in.tallies, task, map[point]*tally{})
+	}
+	points := in.tallies[task]
+	if points[at] == nil && len(points) >= maxPoints {
+		at = point{}
+	}
+	if points[at] == nil {
+		points[at] = new(tally)
+	}
+	return points[at]
+}
+
+// DropLease is for cluster.Config. It drops the first result of each step and some later ones, so
+// that their handlers run twice.
+func (in *Injector) DropLease(m *fsm.Machine, task fsm.TaskRef, entry string) bool {
+	step := in.stepOf(m, task)
+	if step == nil || spares(step) {
+		return false
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	t := in.tallyOf(m, step.Task, point{step.Name, entry})
+	t.results++
+	return t.results == 1 || in.draw(oneIn) == 0
+}
+
+// Spares reports whether a task gets no aimed fault, because a lost worker would not repeat it either.
+func (in *Injector) Spares(m *fsm.Machine, task fsm.TaskRef) bool {
+	step := in.stepOf(m, task)
+	return step != nil && spares(step)
+}
+
+func spares(step *dag.Step) bool {
+	return step.Options.AtMostOnce || step.Options.Retry.CrashLimit == 1
+}
+
+// stepOf returns nil if the job is gone.
+func (in *Injector) stepOf(m *fsm.Machine, task fsm.TaskRef) *dag.Step {
+	v := m.View()
+	defer v.Close()
+	var encoded bytes.Buffer
+	if v.JobGraph(&encoded, task.Job) != nil {
+		return nil
+	}
+	graph := in.decode(encoded.Bytes())
+	if graph == nil || int(task.Step) >= graph.Len() {
+		return nil
+	}
+	return &graph.Steps[task.Step]
+}
+
+// decode returns nil for an invalid graph.
+func (in *Injector) decode(encoded []byte) *dag.Graph {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if graph := in.graphs[string(encoded)]; graph != nil {
+		return graph
+	}
+	graph, err := dag.Decode(encoded)
+	if err != nil {
+		return nil
+	}
+	remember(in.graphs, string(encoded), graph)
+	return graph
+}
+
+// remember adds to a cache. Forgetting only makes the aim worse.
+func remember[K comparable, V any](cache map[K]V, key K, value V) {
+	if len(cache) >= maxRemembered {
+		clear(cache)
+	}
+	cache[key] = value
+}

@@ -1,0 +1,119 @@
+package aim
+
+import (
+	"time"
+
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+const (
+	// A late stall lasts until its job has ended, within these limits. The minimum lets later jobs
+	// overtake it too.
+	minStall     = 500 * time.Millisecond
+	maxStall     = 3 * time.Second
+	maxLongStall = 15 * time.Second
+	// unawareTime is how long the attempt may then run before its worker learns of the lost lease.
+	// It occupies a slot that the leader considers free.
+	unawareTime = 5 * time.Second
+	// stallLifetime is exceeded only if the worker or the node has had another fault.
+	stallLifetime = maxLongStall + unawareTime + time.Second
+	stallTick     = 50 * time.Millisecond
+	maxStalls     = 32
+)
+
+// stall is an attempt that has lost its lease without knowing it.
+type stall struct {
+	kind      fault
+	session   uint64
+	task      fsm.TaskRef
+	message   engine.Outgoing // starts the step
+	began     time.Time
+	delivered time.Time // zero until the message is sent
+}
+
+// mayStall spares the tasks that must not overlap: their workers stop them before the lease ends.
+func (in *Injector) mayStall(g *fsm.Grant) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return g.MayOverlap && len(in.stalls) < maxStalls
+}
+
+func (in *Injector) beginStall(kind fault, g *fsm.Grant, message engine.Outgoing) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.stalls[g.Fence] = &stall{kind: kind, session: g.Session, task: g.Task, message: message, began: time.Now()}
+	in.dir.markStall(g.Fence)
+}
+
+// endStall forgets a stall. Precondition: mu is held.
+func (in *Injector) endStall(f fsm.Fence) {
+	delete(in.stalls, f)
+	in.dir.unmarkStall(f)
+}
+
+// Stalled implements api.Faults.
+func (in *Injector) Stalled(f fsm.Fence) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.stalls[f] != nil
+}
+
+// resumeStalls adds the worker's delayed messages that are due.
+func (b outbox) resumeStalls(o *engine.Outgoing) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	session := b.stream.Session()
+	if timer := b.wakeUps[session]; timer != nil {
+		timer.Stop()
+	}
+	pending := false
+	for fence, s := range b.stalls {
+		if s.session == session {
+			b.advance(fence, s, o)
+			pending = true
+		} else if s.abandoned() {
+			b.endStall(fence)
+		}
+	}
+	if pending {
+		remember(b.wakeUps, session, time.AfterFunc(stallTick, b.stream.Wake))
+	}
+}
+
+// abandoned allows for a frozen worker, whose function would wait forever for a forgotten message.
+func (s *stall) abandoned() bool { return time.Since(s.began) > 2*stallLifetime }
+
+// advance takes a stall to its next stage, if that is due. Precondition: mu is held.
+func (b outbox) advance(fence fsm.Fence, s *stall, o *engine.Outgoing) {
+	switch waiting := s.delivered.IsZero(); {
+	case waiting && b.isDue(s):
+		s.delivered = time.Now()
+		o.Grants = append(o.Grants, s.message.Grants...)
+		o.Acks = append(o.Acks, s.message.Acks...)
+	case !waiting && time.Since(s.delivered) > unawareTime:
+		o.Revokes = append(o.Revokes, fsm.Revoke{Session: s.session, Fence: fence, Task: s.task, Cause: "LEASE_LOST"})
+		b.endStall(fence)
+	}
+}
+
+func (b outbox) isDue(s *stall) bool {
+	age := time.Since(s.began)
+	limit := maxStall
+	if s.kind == longStall && b.active {
+		limit = maxLongStall
+	}
+	if s.kind == overlappingStall || age >= limit {
+		return true
+	}
+	if age < minStall {
+		return false
+	}
+	v := b.machine.View()
+	defer v.Close()
+	if session, err := v.Session(s.session); err != nil || session.Draining {
+		return true // a function would hold up the shutdown
+	}
+	_, state, err := v.JobHead(s.task.Job)
+	return err != nil || state.Ended()
+}

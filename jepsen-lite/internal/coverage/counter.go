@@ -1,0 +1,272 @@
+package coverage
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+)
+
+var (
+	kindStep         = uint32(fsm.ParseJournalEntryKind("step"))
+	kindMarker       = uint32(fsm.ParseJournalEntryKind("marker"))
+	kindCompensation = uint32(fsm.ParseJournalEntryKind("compensation"))
+)
+
+// nondeterminism has the error types of code that a replay does not repeat faithfully.
+var nondeterminism = []string{"fanfold.JournalMismatch", "fanfold.InvalidFunction"}
+
+// counter builds a Table, entry by entry.
+type counter struct {
+	Table
+	spared func(fsm.TaskRef) bool
+	entry  *ledger.Entry
+
+	rows     map[string][]*Row // by task; the first is its own
+	graphs   map[string]bool
+	sessions map[uint64]*session
+	attempts map[fsm.Fence]*attempt
+	granted  int
+	runs     map[taskID]map[stepID]*stepRuns // of the unfinished tasks
+	latest   map[fsm.JobID]*session          // where the job last made progress
+	held     map[fsm.JobID]bool
+}
+
+func newCounter(spared func(fsm.TaskRef) bool) *counter {
+	return &counter{
+		spared:   spared,
+		rows:     map[string][]*Row{},
+		graphs:   map[string]bool{},
+		sessions: map[uint64]*session{},
+		attempts: map[fsm.Fence]*attempt{},
+		runs:     map[taskID]map[stepID]*stepRuns{},
+		latest:   map[fsm.JobID]*session{},
+		held:     map[fsm.JobID]bool{},
+	}
+}
+
+type session struct {
+	worker         string
+	opened, closed uint64 // log indexes; closed is 0 while it is open
+}
+
+// differs reports whether two sessions are known to belong to different workers. One that has lost
+// its session opens another, under the same name.
+func (s *session) differs(other *session) bool {
+	precedes := func(a, b *session) bool { return a.closed != 0 && a.closed <= b.opened }
+	concurrent := s != other && !precedes(s, other) && !precedes(other, s)
+	return s.worker != other.worker || concurrent
+}
+
+// taskID and stepID have the parts of an idempotency key.
+type taskID struct {
+	ref    fsm.TaskRef
+	undone uint32
+}
+
+type stepID struct {
+	name       string // "" for the task itself
+	occurrence uint64
+}
+
+type stepRuns struct {
+	succeeded bool
+	newest    int // the highest attempt.order
+}
+
+type attempt struct {
+	*fsm.Grant
+	order     int
+	runs      map[stepID]*stepRuns // shared by the task's attempts
+	previous  *session             // of the step before the current one; nil if there is none
+	exclusive bool
+	// A worker may send a message again, which is not another run.
+	sequence uint64
+	reported bool
+}
+
+func (c *counter) read(e *ledger.Entry) {
+	if e.Result == nil {
+		return
+	}
+	c.entry = e
+	for i, cmd := range e.Commands {
+		if answer := e.Result.Answers[i]; !answer.Again {
+			c.readReport(cmd, answer.Refusal == nil && !answer.Duplicate)
+			if answer.Refusal == nil {
+				c.readAccepted(cmd, answer)
+			}
+		}
+	}
+	for i := range e.Result.Grants {
+		c.grant(&e.Result.Grants[i])
+	}
+}
+
+func (c *counter) readAccepted(cmd *fsmpb.Command, answer fsm.Answer) {
+	switch k := cmd.Kind.(type) {
+	case *fsmpb.Command_SubmitJob:
+		c.Requested = true
+		c.addTasks(k.SubmitJob.Graph)
+	case *fsmpb.Command_SetSchedule:
+		c.addTasks(k.SetSchedule.Graph)
+	case *fsmpb.Command_ReceiveWebhook, *fsmpb.Command_TriggerSchedule, *fsmpb.Command_SendSignal:
+		c.Requested = true
+	case *fsmpb.Command_OpenSession:
+		if c.sessions[answer.Session] == nil {
+			c.sessions[answer.Session] = &session{worker: k.OpenSession.Worker, opened: c.entry.Index}
+		}
+		for _, kind := range k.OpenSession.Kinds {
+			c.row(kind.Name, "")
+		}
+	case *fsmpb.Command_CloseSession:
+		if s := c.sessions[k.CloseSession.Session]; s != nil {
+			s.closed = c.entry.Index
+		}
+		if k.CloseSession.Lost {
+			c.Expiries = append(c.Expiries, c.entry.AppendedAt)
+		}
+	}
+}
+
+func (c *counter) addTasks(encoded []byte) {
+	if c.graphs[string(encoded)] {
+		return
+	}
+	c.graphs[string(encoded)] = true
+	graph, err := dag.Decode(encoded)
+	if err != nil {
+		return // the command has none
+	}
+	for _, step := range graph.Steps {
+		for _, task := range []string{step.Task, step.Merge} {
+			if task != "" {
+				c.row(task, "")
+			}
+		}
+	}
+}
+
+func (c *counter) row(task, step string) *Row {
+	if c.rows[task] == nil {
+		c.rows[task] = []*Row{{Task: task, Ran: Cell{Applies: true}}}
+	}
+	rows := c.rows[task]
+	if i := slices.IndexFunc(rows, func(r *Row) bool { return r.Step == step }); i >= 0 {
+		return rows[i]
+	}
+	if len(rows) > maxSteps && step != otherSteps {
+		return c.row(task, otherSteps)
+	}
+	row := &Row{Task: task, Step: step}
+	c.rows[task] = append(rows, row)
+	return row
+}
+
+func (c *counter) grant(g *fsm.Grant) {
+	id := taskID{g.Task, g.Undone}
+	if c.runs[id] == nil {
+		c.runs[id] = map[stepID]*stepRuns{}
+	}
+	c.granted++
+	c.attempts[g.Fence] = &attempt{
+		Grant: g, order: c.granted, runs: c.runs[id], previous: c.latest[g.Task.Job], exclusive: !g.MayOverlap,
+	}
+}
+
+func (c *counter) readReport(cmd *fsmpb.Command, accepted bool) {
+	switch k := cmd.Kind.(type) {
+	case *fsmpb.Command_CompleteTask:
+		if a := c.attempts[fsm.FenceOf(k.CompleteTask.Fence)]; a != nil {
+			c.complete(a, accepted)
+		}
+	case *fsmpb.Command_FailTask:
+		if a := c.attempts[fsm.FenceOf(k.FailTask.Fence)]; a != nil {
+			c.fail(a, k.FailTask, accepted)
+		}
+	case *fsmpb.Command_WriteJournal:
+		if a := c.attempts[fsm.FenceOf(k.WriteJournal.Fence)]; a != nil {
+			c.write(a, k.WriteJournal, accepted)
+		}
+	}
+}
+
+func (c *counter) complete(a *attempt, accepted bool) {
+	if !a.reported {
+		c.ran(a, stepID{}, true)
+	}
+	a.reported = true
+	if accepted {
+		c.latest[a.Task.Job] = c.sessions[a.Session]
+		delete(c.runs, taskID{a.Task, a.Undone})
+	}
+}
+
+func (c *counter) fail(a *attempt, f *fsmpb.FailTask, accepted bool) {
+	switch job := a.Task.Job; {
+	case f.HeldAt == 0 && !a.reported:
+		c.ran(a, stepID{f.Step.GetName(), f.Step.GetOccurrence()}, false)
+	case f.HeldAt > 0 && accepted && !c.held[job]:
+		c.held[job] = true
+		c.row(a.Kind, "").Held.add(job, true, true)
+		c.Holds = append(c.Holds, Hold{
+			Job: job, Task: a.Kind, Entry: f.HeldAt, Reason: f.Error.GetMessage(),
+			Nondeterministic: slices.Contains(nondeterminism, f.Error.GetType()),
+		})
+	}
+	a.reported = true
+}
+
+func (c *counter) write(a *attempt, w *fsmpb.WriteJournal, accepted bool) {
+	own := c.row(a.Kind, "")
+	own.Held.add(a.Task.Job, w.Strict, false)
+	own.Ran.Applies = own.Ran.Count > 0 // it has run, and may be meant never to return
+	isNew := w.Sequence > a.sequence
+	a.sequence = max(a.sequence, w.Sequence)
+	for _, r := range w.Records {
+		c.addTasks(r.Graph)
+		a.exclusive = a.exclusive || r.Kind == kindCompensation
+		if r.Kind == kindStep && isNew {
+			c.ran(a, stepID{r.Name, r.Occurrence}, r.Error == nil)
+		}
+		departs := accepted && !w.Strict && r.Added && r.Kind != kindMarker
+		if departs && !slices.Contains(c.Departed, a.Kind) {
+			c.Departed = append(c.Departed, a.Kind)
+		}
+	}
+	if accepted {
+		c.latest[a.Task.Job] = c.sessions[a.Session]
+	}
+	if accepted && w.NextInput != nil {
+		delete(c.runs, taskID{a.Task, a.Undone})
+	}
+}
+
+// ran counts one run of a step.
+func (c *counter) ran(a *attempt, step stepID, succeeded bool) {
+	if a.runs[step] == nil {
+		a.runs[step] = new(stepRuns)
+	}
+	earlier := a.runs[step]
+	here := c.sessions[a.Session]
+	job := a.Task.Job
+	repeatable := !a.AtMostOnce && !c.spared(a.Task)
+	follows := a.previous != nil
+
+	row := c.row(a.Kind, step.name)
+	row.Ran.add(job, true, true)
+	row.Repeated.add(job, repeatable, earlier.succeeded)
+	row.Moved.add(job, repeatable && follows, follows && a.previous.differs(here))
+	row.Stalled.add(job, repeatable && !a.exclusive, earlier.newest > a.order)
+
+	earlier.succeeded = earlier.succeeded || succeeded
+	earlier.newest = max(earlier.newest, a.order)
+	a.previous = here
+	if a.Schedule != "" {
+		c.LastScheduled = c.entry.AppendedAt
+	} else {
+		c.LastUnscheduled = c.entry.AppendedAt
+	}
+}

@@ -1,0 +1,113 @@
+//go:build full
+
+package coverage
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+)
+
+var (
+	accepted = fsm.Answer{}
+	stale    = fsm.Answer{Refusal: &fsm.Refusal{Code: fsm.CodeStale}}
+)
+
+// script writes the log of one job of the function f.
+type script []ledger.Entry
+
+func (s *script) add(c *fsmpb.Command, a fsm.Answer) {
+	result := &fsm.Result{Answers: []fsm.Answer{a}}
+	*s = append(*s, ledger.Entry{Index: uint64(len(*s) + 1), Commands: []*fsmpb.Command{c}, Result: result})
+}
+
+// open gives all workers the same name.
+func (s *script) open(session uint64) {
+	open := &fsmpb.OpenSession{Worker: "w", Kinds: []*fsmpb.TaskKind{{Name: "f"}, {Name: "unused"}}}
+	s.add(&fsmpb.Command{Kind: &fsmpb.Command_OpenSession{OpenSession: open}}, fsm.Answer{Session: session})
+}
+
+func (s *script) grant(session uint64) fsm.Fence {
+	g := fsm.Grant{Session: session, Fence: fsm.Fence{Index: uint64(len(*s))}, Kind: "f", MayOverlap: true}
+	*s = append(*s, ledger.Entry{Result: &fsm.Result{Grants: []fsm.Grant{g}}})
+	return g.Fence
+}
+
+func (s *script) step(f fsm.Fence, sequence uint64, name string, a fsm.Answer) {
+	records := []*fsmpb.JournalRecord{{Kind: kindStep, Name: name}}
+	write := &fsmpb.WriteJournal{Fence: f.Proto(), Sequence: sequence, Records: records}
+	s.add(&fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: write}}, a)
+}
+
+func (s *script) count() *Table { return Count(*s, func(fsm.TaskRef) bool { return false }) }
+
+func TestCount_CountsOnlyWhatWorkersReported(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		then func(s *script, first fsm.Fence)
+		want [4]int // for step b: ran, repeated, moved, stalled
+	}{
+		{name: "a write is sent twice", want: [4]int{1, 0, 0, 0}, then: func(s *script, first fsm.Fence) {
+			s.step(first, 2, "b", accepted)
+			s.step(first, 2, "b", stale)
+		}},
+		{name: "a dropped result", want: [4]int{2, 1, 0, 0}, then: func(s *script, first fsm.Fence) {
+			s.step(first, 2, "b", stale)
+			s.step(s.grant(1), 1, "b", accepted)
+		}},
+		{name: "a stall that never resumes", want: [4]int{1, 0, 1, 0}, then: func(s *script, _ fsm.Fence) {
+			s.step(s.grant(2), 1, "b", accepted)
+		}},
+		{name: "a stall", want: [4]int{2, 1, 1, 1}, then: func(s *script, first fsm.Fence) {
+			s.step(s.grant(2), 1, "b", accepted)
+			s.step(first, 2, "b", stale)
+		}},
+		{name: "a new session of the same worker", want: [4]int{1, 0, 0, 0}, then: func(s *script, _ fsm.Fence) {
+			lost := &fsmpb.CloseSession{Session: 1, Lost: true}
+			s.add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: lost}}, accepted)
+			s.open(3)
+			s.step(s.grant(3), 1, "b", accepted)
+		}},
+	} {
+		s := new(script)
+		s.open(1)
+		s.open(2)
+		first := s.grant(1)
+		s.step(first, 1, "a", accepted)
+		test.then(s, first)
+		table := s.count()
+		b := table.Rows[2]
+		if got := [4]int{b.Ran.Count, b.Repeated.Count, b.Moved.Count, b.Stalled.Count}; got != test.want {
+			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
+		}
+		if got := table.Missed(Ran); !slices.Equal(got, []string{"unused"}) {
+			t.Errorf("%s: never ran: %v", test.name, got)
+		}
+	}
+}
+
+func TestCount_RemembersAHoldThatHasEnded(t *testing.T) {
+	s := new(script)
+	s.open(1)
+	hold := &fsmpb.FailTask{Fence: s.grant(1).Proto(), HeldAt: 4, Error: &fsmpb.Error{Type: "fanfold.JournalMismatch"}}
+	s.add(&fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: hold}}, accepted)
+	s.step(s.grant(1), 1, "a", accepted)
+	if table := s.count(); table.Total(Held).Count != 1 || !table.Holds[0].Nondeterministic {
+		t.Errorf("%+v", table)
+	}
+}
+
+func TestCount_LimitsTheRowsOfAFunction(t *testing.T) {
+	s := new(script)
+	s.open(1)
+	for i := range maxSteps + 7 {
+		s.step(s.grant(1), 1, fmt.Sprint("item ", i), accepted)
+	}
+	if rest := s.count().Rows[maxSteps+1]; rest.Step != otherSteps || rest.Ran.Count != 7 {
+		t.Errorf("%+v", rest)
+	}
+}

@@ -1,0 +1,92 @@
+//go:build full
+
+package sandbox
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
+	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/report"
+	"github.com/fanfold/fanfold/jepsen-lite/site"
+)
+
+var (
+	seen   = coverage.Cell{Applies: true, Count: 1}
+	missed = coverage.Cell{Applies: true}
+)
+
+// completeRun returns a run without gaps.
+func completeRun() *run {
+	r := &run{start: time.Now(), kinds: []nemesis.Nemesis{{Name: "deploy"}, {Name: freezeFault}}}
+	r.site = new(site.Site)
+	r.App = &Application{Load: "load", Check: "check", Time: time.Minute, AllowFailed: true, AllowUnfinished: true}
+	r.report = Report{Acknowledged: 1, Duration: 22 * time.Second}
+	r.evidence.Faults = []evidence.Fault{
+		{Nemesis: "deploy", Begin: time.Second},
+		{Nemesis: freezeFault, Begin: 2 * time.Second, End: 19 * time.Second},
+	}
+	r.submissions.Lost = []aim.Submission{{Begin: r.start, End: r.start.Add(aim.MaxWithheld)}}
+	r.covered = &coverage.Table{
+		Rows:            []*coverage.Row{{Task: "pay", Ran: seen, Repeated: seen, Stalled: seen}},
+		Requested:       true,
+		LastUnscheduled: r.start.Add(time.Minute),
+		LastScheduled:   r.start.Add(time.Minute),
+		Expiries:        []time.Time{r.start.Add(17 * time.Second)},
+	}
+	return r
+}
+
+func TestVerdict_StatesItsCoverage(t *testing.T) {
+	const gaps = "held. GAPS: "
+	for want, change := range map[string]func(*run, *coverage.Row){
+		"exercised held\n": func(*run, *coverage.Row) {},
+		gaps + "the run ended early, after 22s of 1m0s": func(r *run, _ *coverage.Row) { r.endedEarly = true },
+		gaps + "no --check":                             func(r *run, _ *coverage.Row) { r.App.Check = "" },
+		gaps + "no acknowledgment was lost":             func(r *run, _ *coverage.Row) { r.submissions.Lost = nil },
+		gaps + "never repeated: pay":                    func(_ *run, pay *coverage.Row) { pay.Repeated = missed },
+		gaps + "must not overlap, so not stalled: pay": func(_ *run, pay *coverage.Row) {
+			pay.Stalled = coverage.Cell{}
+		},
+		gaps + "2 of 2 process faults came after the work": func(r *run, _ *coverage.Row) {
+			r.covered.LastUnscheduled = r.start
+		},
+		gaps + "not reached, or too short to take effect: freeze-worker": func(r *run, _ *coverage.Row) {
+			r.covered.Expiries = nil
+		},
+		gaps + "never ran: a [2Jb\n": func(r *run, _ *coverage.Row) {
+			r.covered.Rows = append(r.covered.Rows, &coverage.Row{Task: "a\x1b[2Jb", Ran: missed})
+		},
+		"INCONCLUSIVE: the load submitted no job": func(r *run, _ *coverage.Row) {
+			r.covered.Requested = false
+			r.covered.Rows = append(r.covered.Rows, &coverage.Row{Task: "signup", Ran: missed})
+		},
+		"INCONCLUSIVE: no task was repeated or stalled": func(_ *run, pay *coverage.Row) {
+			*pay = coverage.Row{Ran: seen, Repeated: missed, Moved: seen, Stalled: missed}
+		},
+		"did not hold (Y5)": func(r *run, pay *coverage.Row) {
+			pay.Held = seen
+			r.covered.Holds = []coverage.Hold{{Task: "pay", Nondeterministic: true}}
+		},
+		gaps + "held for a panic": func(r *run, pay *coverage.Row) {
+			pay.Held = seen
+			r.covered.Holds = []coverage.Hold{{Task: "pay"}}
+		},
+	} {
+		r := completeRun()
+		change(r, r.covered.Rows[0])
+		r.observeFreezes()
+		var out strings.Builder
+		report.PrintVerdict(&out, report.Run{
+			Verdicts: r.verdicts(), Faults: r.allFaults(), Coverage: r.covered.Rows, Untested: r.gaps(),
+			Invalid: r.whyInconclusive([]time.Duration{time.Minute}),
+		}, "")
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &out)
+		}
+	}
+}
