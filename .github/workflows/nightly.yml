@@ -26,7 +26,7 @@ jobs:
           - soak
           - matrix
           - bank
-          - bugbank
+          - bugbank applications
           - cgo race cores arm install
           - tables mapreduce streaming
           - python conformance dotnet bullmq openapi peers
