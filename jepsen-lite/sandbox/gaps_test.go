@@ -36,7 +36,7 @@ func completeRun() *run {
 		Requested:       true,
 		LastUnscheduled: r.start.Add(time.Minute),
 		LastScheduled:   r.start.Add(time.Minute),
-		Expiries:        []time.Time{r.start.Add(17 * time.Second)},
+		Expiries:        []coverage.Expiry{{At: r.start.Add(17 * time.Second), TTL: 15 * time.Second}},
 	}
 	return r
 }
@@ -56,7 +56,7 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 			r.covered.LastUnscheduled = r.start
 		},
 		gaps + "not reached, or too short to take effect: freeze-worker": func(r *run, _ *coverage.Row) {
-			r.covered.Expiries = nil
+			r.covered.Expiries[0].At = r.start.Add(3 * time.Second)
 		},
 		gaps + "never ran: a [2Jb\n": func(r *run, _ *coverage.Row) {
 			r.covered.Rows = append(r.covered.Rows, &coverage.Row{Task: "a\x1b[2Jb", Ran: missed})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	"golang.org/x/sync/errgroup"
@@ -73,7 +74,11 @@ func (r *run) freezeWorker(_ context.Context, _ *site.Site, random *rand.Rand) (
 // observeFreezes sets the effect of the freezes that have outlasted their worker's lease.
 func (r *run) observeFreezes() {
 	for i, f := range r.evidence.Faults {
-		during := func(at time.Time) bool { return at.Sub(r.start) > f.Begin && at.Sub(r.start) < f.End }
+		// The last heartbeat was at most a third of the TTL before. Earlier losses have other causes.
+		during := func(e coverage.Expiry) bool {
+			at := e.At.Sub(r.start)
+			return at > f.Begin+e.TTL*2/3 && at < f.End
+		}
 		if f.Nemesis == freezeFault && slices.ContainsFunc(r.covered.Expiries, during) {
 			r.evidence.Faults[i].Effect = "the worker's session expired"
 		}

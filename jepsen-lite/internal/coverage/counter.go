@@ -2,6 +2,7 @@ package coverage
 
 import (
 	"slices"
+	"time"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
@@ -49,6 +50,7 @@ func newCounter(spared func(fsm.TaskRef) bool) *counter {
 
 type session struct {
 	worker         string
+	ttl            time.Duration
 	opened, closed uint64 // log indexes; closed is 0 while it is open
 }
 
@@ -116,7 +118,8 @@ func (c *counter) readAccepted(cmd *fsmpb.Command, answer fsm.Answer) {
 		c.Requested = true
 	case *fsmpb.Command_OpenSession:
 		if c.sessions[answer.Session] == nil {
-			c.sessions[answer.Session] = &session{worker: k.OpenSession.Worker, opened: c.entry.Index}
+			ttl := time.Duration(k.OpenSession.TtlMs) * time.Millisecond
+			c.sessions[answer.Session] = &session{ttl: ttl, worker: k.OpenSession.Worker, opened: c.entry.Index}
 		}
 		for _, kind := range k.OpenSession.Kinds {
 			c.row(kind.Name, "")
@@ -124,9 +127,9 @@ func (c *counter) readAccepted(cmd *fsmpb.Command, answer fsm.Answer) {
 	case *fsmpb.Command_CloseSession:
 		if s := c.sessions[k.CloseSession.Session]; s != nil {
 			s.closed = c.entry.Index
-		}
-		if k.CloseSession.Lost {
-			c.Expiries = append(c.Expiries, c.entry.AppendedAt)
+			if k.CloseSession.Lost {
+				c.Expiries = append(c.Expiries, Expiry{c.entry.AppendedAt, s.ttl})
+			}
 		}
 	}
 }

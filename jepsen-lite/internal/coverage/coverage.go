@@ -62,6 +62,12 @@ type Hold struct {
 	Nondeterministic bool // as opposed to a panic
 }
 
+// Expiry is the loss of a worker's session.
+type Expiry struct {
+	At  time.Time
+	TTL time.Duration
+}
+
 // Table is the coverage of a run.
 type Table struct {
 	Rows     []*Row // by task; its steps follow it in the order of their first run
@@ -69,8 +75,8 @@ type Table struct {
 	Departed []string // functions that do not hold their jobs, and have departed from a journal
 	// The last run of a step in a job of a schedule, and in any other job; zero if there was none.
 	LastScheduled, LastUnscheduled time.Time
-	Requested                      bool        // a client or a webhook has asked for a job
-	Expiries                       []time.Time // of workers' sessions
+	Requested                      bool // a client or a webhook has asked for a job
+	Expiries                       []Expiry
 }
 
 // Count reads a log. spared reports whether a task must not be repeated.
