@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -84,11 +85,21 @@ func (c *Client) explain(ctx context.Context, err error) error {
 			fmt.Errorf("TLS with %s has failed: %s", strings.Join(c.addresses, ", "), text))
 	}
 	if transient(err) {
-		return exit.With(exit.Unavailable,
-			"start a node with `fanfold dev`, or set --address or FANFOLD_ADDR (host:port,host:port)",
+		return exit.With(exit.Unavailable, c.unreachableHint(err),
 			fmt.Errorf("no node is reachable at %s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
 	return fmt.Errorf("%s: %s", failed.Code(), failed.Message())
+}
+
+// unreachableHint returns the next step after a connection has failed.
+func (c *Client) unreachableHint(err error) string {
+	op, ok := errors.AsType[*net.OpError](err)
+	neverConnected := ok && (op.Op == "dial" || op.Op == "proxyconnect")
+	if neverConnected || c.answered.Load() || errors.Is(err, errNoResponse) {
+		return "start a node with `fanfold dev`, or set --address or FANFOLD_ADDR (host:port,host:port)"
+	}
+	return "the port is open, but the API does not answer there: set --address or FANFOLD_ADDR to a running node's " +
+		"API port (7400 by default), not its Raft port (7401)"
 }
 
 // maxDeadlineLead is how much earlier than the caller a node may see a deadline expire.

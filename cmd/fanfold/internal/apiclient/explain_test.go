@@ -1,6 +1,7 @@
 package apiclient
 
 import (
+	"net"
 	"strings"
 	"testing"
 
@@ -23,5 +24,25 @@ func TestRefused_AdvisesForRewordedAndOlderMessages(t *testing.T) {
 		if _, hint := exit.Of(err); strings.Count(err.Error()+hint, c.want) != 1 {
 			t.Errorf("%+v: got %q with the hint %q", c, err, hint)
 		}
+	}
+}
+
+func TestCall_TellsTheRaftPortFromAClosedOne(t *testing.T) {
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
+			_, _ = conn.Read(make([]byte, 1)) // Raft hangs up at an unknown type of message
+			conn.Close()
+		}
+	}()
+	for _, want := range []string{"not its Raft port", "start a node"} {
+		_, err := getJob(New([]string{port.Addr().String()}))
+		if code, hint := exit.Of(err); code != exit.Unavailable || !strings.Contains(hint, want) {
+			t.Errorf("got %q with the hint %q, want %q", err, hint, want)
+		}
+		port.Close()
 	}
 }

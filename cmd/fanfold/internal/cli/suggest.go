@@ -23,10 +23,12 @@ func unknownCommand(parent *cobra.Command, name string) error {
 	near := parent.SuggestionsFor(name)
 	var suggestions []string
 	for _, c := range parent.Commands() {
-		safe := c.HasSubCommands() && c.Use == c.Name() || slices.Contains(watchable, c.Name()) || slices.Contains(harmless, c.Name())
-		if safe && slices.Contains(near, c.Name()) {
+		if safeToSuggest(c) && slices.Contains(near, c.Name()) {
 			suggestions = append(suggestions, c.CommandPath())
 		}
+	}
+	if len(suggestions) == 0 {
+		suggestions = inGroups(parent, name)
 	}
 	hint := "see `" + parent.CommandPath() + " --help` for its commands"
 	if !parent.HasParent() && strings.TrimSuffix(name, "s") == "task" {
@@ -36,4 +38,24 @@ func unknownCommand(parent *cobra.Command, name string) error {
 		hint = "did you mean `" + strings.Join(suggestions, "` or `") + "`?"
 	}
 	return exit.With(exit.Usage, hint, exit.Usagef("%s has no command %q", parent.CommandPath(), name))
+}
+
+func safeToSuggest(c *cobra.Command) bool {
+	isGroup := c.HasSubCommands() && c.Use == c.Name()
+	return isGroup || slices.Contains(watchable, c.Name()) || slices.Contains(harmless, c.Name())
+}
+
+// inGroups returns the commands with a name one level further down, for a user who has left out the
+// group, as in `fanfold status`.
+func inGroups(parent *cobra.Command, name string) (paths []string) {
+	const maxSuggestions = 3
+	for _, group := range parent.Commands() {
+		for _, c := range group.Commands() {
+			visible := !group.Hidden && !c.Hidden
+			if c.Name() == name && visible && safeToSuggest(c) {
+				paths = append(paths, c.CommandPath())
+			}
+		}
+	}
+	return paths[:min(len(paths), maxSuggestions)]
 }
