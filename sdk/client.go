@@ -70,6 +70,8 @@ type ClientConfig struct {
 	sourceErr error  // why source could not be read; NewClient returns it
 }
 
+const defaultAddress = "127.0.0.1:7400"
+
 // defaultTimeout limits a call whose context has no deadline.
 const defaultTimeout = 30 * time.Second
 
@@ -112,14 +114,15 @@ type Client struct {
 // NewClient validates the configuration and returns a client. It does not connect or start
 // goroutines until the first call.
 func NewClient(cfg ClientConfig) (*Client, error) {
-	if len(cfg.Addresses) == 0 {
-		cfg.Addresses = []string{"127.0.0.1:7400"}
-	}
 	if cfg.Namespace == "" {
 		cfg.Namespace = "default"
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = warnings()
+	}
+	if len(cfg.Addresses) == 0 {
+		cfg.Addresses = []string{defaultAddress}
+		checkDefaultAddress(cfg.Logger)
 	}
 	var errs []error
 	if cfg.sourceErr != nil {
@@ -279,7 +282,8 @@ const (
 //   - FANFOLD_CONTEXT: a cluster saved with `fanfold context set`, used if FANFOLD_ADDR is not set.
 //
 // If none is set, the client connects to 127.0.0.1:7400. The caller may set the other fields. A
-// client never reads the environment by itself.
+// client never takes its settings from the environment by itself, but one without addresses warns
+// if FANFOLD_ADDR names another cluster.
 //
 //	client, err := sdk.NewClient(sdk.FromEnv())
 func FromEnv() ClientConfig {
@@ -302,11 +306,15 @@ func FromEnv() ClientConfig {
 	if list == "" {
 		return cfg
 	}
-	cfg.Addresses = strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	cfg.Addresses = splitAddresses(list)
 	if len(cfg.Addresses) == 0 {
 		cfg.Addresses = []string{list} // let NewClient reject it
 	}
 	return cfg
+}
+
+func splitAddresses(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
 // warnings returns the default logger, which passes warnings and errors to slog.Default.

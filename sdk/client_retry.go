@@ -363,6 +363,9 @@ func (e *unreachableError) Error() string {
 	if e.last != nil {
 		why = plainText(e.last)
 	}
+	if e.dialed {
+		why += "; the port is open, so check that it is a node's API port and not its Raft port"
+	}
 	return fmt.Sprintf("no node responds at %s (%s): start one with `fanfold dev`, or set ClientConfig.Addresses, "+
 		"or use sdk.FromEnv with %s", strings.Join(e.nodes, ", "), why, addressVariable)
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,6 +30,12 @@ func (linkedFunctions) Define(task Registrable, strict bool) {
 	}
 	t.resolve()
 	t.core.defaults = t.announcement()
+}
+
+func (linkedFunctions) CheckUnit(operation string, d time.Duration) {
+	if lacksUnit(d) {
+		warnOfUnit(operation, d, caller(2))
+	}
 }
 
 func (linkedFunctions) InputType(ctx context.Context) reflect.Type {

@@ -85,8 +85,8 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 func (c *Client) awaitUndo(ctx context.Context, failed *JobError, u *apiv1.UndoStatus) *apiv1.UndoStatus {
 	for u.GetState() == "UNDOING" {
 		by, err := c.awaits.await(ctx, u.GetId())
-		if e, ok := errors.AsType[*blockedError](err); ok {
-			failed.UndoBlocked = e.reason
+		if e, ok := errors.AsType[*blockedError](err); ok && !e.reason.quiet {
+			failed.UndoBlocked = e.reason.text
 		}
 		if err != nil || by.Refused != nil {
 			break
@@ -109,13 +109,13 @@ func (c *Client) awaitUndo(ctx context.Context, failed *JobError, u *apiv1.UndoS
 	return u
 }
 
-// blockedError ends the wait for a job that is known to be unable to proceed.
+// blockedError ends the wait for a job that is known to make no progress.
 type blockedError struct {
 	cause  error // of the context
-	reason string
+	reason stuckReason
 }
 
-func (e *blockedError) Error() string { return e.cause.Error() + ": " + e.reason }
+func (e *blockedError) Error() string { return e.cause.Error() + ": " + e.reason.text }
 func (e *blockedError) Unwrap() error { return e.cause }
 
 // awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens
@@ -167,7 +167,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 	case <-ctx.Done():
 		a.drop(id, w) // no examination changes w afterwards
 		if w.reason.text != "" {
-			return nil, &blockedError{context.Cause(ctx), w.reason.text}
+			return nil, &blockedError{context.Cause(ctx), w.reason}
 		}
 		return nil, context.Cause(ctx)
 	}

@@ -105,6 +105,7 @@ func StartAt(t time.Time) SubmitOption {
 // RunIn delays the job by d. The cluster measures elapsed time from the submission, so wrong or
 // adjusted clocks do not affect it.
 func RunIn(d time.Duration) SubmitOption {
+	checkUnit("RunIn", d)
 	return submitFunc(func(s *submitSettings) {
 		if d < 0 {
 			s.errs = append(s.errs, fmt.Errorf("RunIn(%v): %w: negative", d, ErrInvalid))
@@ -116,6 +117,7 @@ func RunIn(d time.Duration) SubmitOption {
 
 // Retain sets the job's retention: how long it is kept after it finishes.
 func Retain(d time.Duration) SubmitOption {
+	checkUnit("Retain", d)
 	return submitFunc(func(s *submitSettings) {
 		if d <= 0 {
 			s.errs = append(s.errs, fmt.Errorf("Retain(%v): %w: not positive", d, ErrInvalid))
@@ -133,6 +135,7 @@ func StartBy(t time.Time) SubmitOption {
 // StartWithin is [StartBy] as a duration, measured by the cluster from the submission, or from
 // [StartAt] if that is later.
 func StartWithin(d time.Duration) SubmitOption {
+	checkUnit("StartWithin", d)
 	return submitFunc(func(s *submitSettings) {
 		if d <= 0 {
 			s.fail("StartWithin(%v): %w: not positive", d, ErrInvalid)
@@ -279,6 +282,7 @@ func Unique(cfg UniqueConfig) SubmitOption {
 // window starts with the submission that creates the job, and later submissions within it return
 // that job; see [Job.Existing]. An empty key is derived from the input.
 func Throttle(key string, d time.Duration) SubmitOption {
+	checkUnit("Throttle", d)
 	return uniqueOption(&apiv1.Unique{Mode: "throttle", Key: key, PeriodMs: milliseconds(d)}, d <= 0)
 }
 
@@ -287,6 +291,7 @@ func Throttle(key string, d time.Duration) SubmitOption {
 // given maximum after the first; 0 means no maximum. A submission after the job has started begins
 // a new wait.
 func Debounce(key string, d, most time.Duration) SubmitOption {
+	checkUnit("Debounce", d)
 	bad := d <= 0 || most < 0 || key == ""
 	return uniqueOption(&apiv1.Unique{Mode: "debounce", Key: key, PeriodMs: milliseconds(d), MaxMs: milliseconds(most)}, bad)
 }

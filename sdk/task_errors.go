@@ -56,6 +56,7 @@ func (e *delayError) Postponed() bool { return e.err == nil || e.limited }
 // RetryAfter wraps an error with the delay before the next attempt, overriding the retry policy's
 // backoff. The attempt counts. RetryAfter(nil, d) returns nil.
 func RetryAfter(err error, d time.Duration) error {
+	checkUnit("RetryAfter", d)
 	if err == nil {
 		return nil
 	}
@@ -64,12 +65,16 @@ func RetryAfter(err error, d time.Duration) error {
 
 // Snooze returns an error that postpones the task by d. It is not a failure and does not count as
 // an attempt.
-func Snooze(d time.Duration) error { return &delayError{delay: max(d, time.Millisecond)} }
+func Snooze(d time.Duration) error {
+	checkUnit("Snooze", d)
+	return &delayError{delay: max(d, time.Millisecond)}
+}
 
 // RateLimited wraps an error to say that an external system asked the caller to slow down, as with
 // HTTP 429. The attempt does not count, the task keeps its position, and no task with its name
 // starts in its partition for d, at most a day. RateLimited(nil, d) returns nil.
 func RateLimited(err error, d time.Duration) error {
+	checkUnit("RateLimited", d)
 	if err == nil {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -35,10 +36,31 @@ func warnOnce(log *slog.Logger, subject, message string, args ...any) {
 // checkUnit warns about a duration that looks like a number without its unit, as in Timeout(30). It
 // must be called by the option's function.
 func checkUnit(option string, d time.Duration) {
-	if d > 0 && d < time.Millisecond {
-		at := caller(2)
-		warnOnce(slog.Default(), at, "fanfold: a duration is below the resolution of 1 ms: did you leave out its unit, such as time.Second?",
-			"option", option, "duration", d, "at", at)
+	if lacksUnit(d) {
+		warnOfUnit(option, d, caller(2))
+	}
+}
+
+func lacksUnit(d time.Duration) bool { return d > 0 && d < time.Millisecond }
+
+func warnOfUnit(option string, d time.Duration, at string) {
+	warnOnce(slog.Default(), at,
+		"fanfold: a duration is below the resolution of 1 ms: did you leave out its unit, such as time.Second?",
+		"option", option, "duration", d, "at", at)
+}
+
+// checkDefaultAddress warns about a client without addresses if the environment names another
+// cluster. Its jobs would go to whichever node runs on this machine.
+func checkDefaultAddress(log *slog.Logger) {
+	named := splitAddresses(os.Getenv(addressVariable))
+	isDefault := func(address string) bool {
+		url, _ := wire.BaseURL(strings.Replace(address, "localhost", "127.0.0.1", 1))
+		return strings.HasSuffix(url, "://"+defaultAddress)
+	}
+	if len(named) > 0 && !slices.ContainsFunc(named, isDefault) {
+		// The variable's value is left out, because a URL may contain a password.
+		warnOnce(log, "", "fanfold: a client uses the default address, although "+addressVariable+" names another: "+
+			"create it with sdk.NewClient(sdk.FromEnv()), or set ClientConfig.Addresses", "address", defaultAddress)
 	}
 }
 
@@ -83,6 +105,7 @@ type diagnoses struct {
 type stuckReason struct {
 	text    string // "": no reason is known
 	failure bool   // it is an ordinary failed attempt
+	quiet   bool   // that failure explains a timeout, but deserves no warning
 }
 
 // diagnosis is the part of a waiter that says why its job is stuck. The awaiter's mutex guards it.
@@ -205,10 +228,13 @@ func (a *awaiter) noteReason(id string, reason stuckReason, denied bool) (log bo
 			w.since = now
 		}
 		w.reason = reason
-		if reason.failure {
+		confirmed := now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason.text)
+		switch {
+		case reason.quiet:
+		case reason.failure:
 			log = log || !w.failureLogged
 			w.failureLogged = true
-		} else if reason.text != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason.text)) {
+		case reason.text != "" && !w.logged && confirmed:
 			w.logged, log = true, true
 		}
 		w.schedule(now)
@@ -261,8 +287,8 @@ func (c *Client) whyStuck(id string) (reason stuckReason, waiters int, err error
 				if isStoreProblem(r.GetText()) {
 					return stuckReason{text: r.GetText()}, waiters, nil
 				}
-				if subcode.OfReason(r) == subcode.AttemptFailed && mayRunMapReduce(e.GetStep()) {
-					reason = stuckReason{text: r.GetText(), failure: true}
+				if subcode.OfReason(r) == subcode.AttemptFailed {
+					reason = stuckReason{text: r.GetText(), failure: true, quiet: !mayRunMapReduce(e.GetStep())}
 				}
 			case "WAITING", "AWAITING":
 				id = r.GetJob()

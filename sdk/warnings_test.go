@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -292,4 +294,70 @@ func TestFollow_YieldsTheLastValue(t *testing.T) {
 		}
 		wantEqual(t, last, 3)
 	})
+}
+
+func TestDurations_WarnOfAMissingUnit(t *testing.T) {
+	warnings := captureWarnings(t)
+	sdk.RunIn(time.Hour)
+	sdk.RunIn(0)
+	wantEqual(t, warnings.String(), "")
+	sdk.RunIn(3600)
+	signal := sdk.NewSignal[int]("never")
+	sdktest.Run(t, durable.Define("hasty", func(ctx context.Context, _ int) (int, error) {
+		durable.Sleep(ctx, 30)
+		_, _ = durable.Receive(ctx, signal, 60)
+		return 0, nil
+	}), 0)
+	for _, want := range []string{"RunIn duration=3.6µs", "Sleep duration=30ns", "Receive duration=60ns"} {
+		wantEqual(t, strings.Count(warnings.String(), want+" at=sdk/warnings_test.go:"), 1)
+	}
+}
+
+func TestAwait_NamesTheErrorOfATaskThatBacksOff(t *testing.T) {
+	flaky := sdk.NewTask("flaky", func(context.Context, int) (int, error) {
+		return 0, sdk.RetryAfter(errors.New("bank unavailable"), time.Hour)
+	})
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		c.StartWorker(sdk.WorkerConfig{}, flaky)
+		logged := new(logText)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Logger = logged.logger() })
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		job, err := flaky.Submit(ctx, c.Client(), 0)
+		check(t, err)
+		_, err = job.Await(ctx)
+		wantEqual(t, errors.Is(err, context.DeadlineExceeded), true)
+		wantText(t, err, "bank unavailable")
+		wantEqual(t, logged.String(), "")
+	})
+}
+
+func TestNewClient_WarnsOnceIfItIgnoresTheEnvironment(t *testing.T) {
+	noDial := func(context.Context, string, string) (net.Conn, error) {
+		t.Error("the client dials without a call")
+		return nil, net.ErrClosed
+	}
+	for _, c := range []struct {
+		variable  string
+		addresses []string
+		want      int
+	}{
+		{variable: "a.invalid:7400", want: 1},
+		{variable: "127.0.0.1:7402", want: 1},
+		{variable: "a.invalid:7400", addresses: []string{"b.invalid:7400"}},
+		{variable: "a.invalid:7400,127.0.0.1:7400"},
+		{variable: "http://localhost:7400"},
+		{variable: ""},
+	} {
+		t.Setenv("FANFOLD_ADDR", c.variable)
+		warnings := captureWarnings(t)
+		for range 2 {
+			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: c.addresses, Dialer: noDial})
+			check(t, err)
+			client.Close()
+		}
+		if strings.Count(warnings.String(), "sdk.FromEnv") != c.want {
+			t.Errorf("%+v: logged %q", c, warnings)
+		}
+	}
 }

@@ -96,7 +96,10 @@ func decoder(ctx context.Context, what string, into any) replay.Decoder {
 
 // Sleep waits for at least d, which may be up to ten years. The timer starts once, and survives
 // restarts.
-func Sleep(ctx context.Context, d time.Duration) { executionOf(ctx, "Sleep").Sleep(d) }
+func Sleep(ctx context.Context, d time.Duration) {
+	linked.Functions.CheckUnit("durable.Sleep", d)
+	executionOf(ctx, "Sleep").Sleep(d)
+}
 
 // ErrTimeout means that nothing arrived within the timeout of [Receive] or [Request].
 var ErrTimeout = errors.New("timed out")
@@ -107,6 +110,7 @@ var ErrTimeout = errors.New("timed out")
 //
 // To learn the sender, to reply to a request or to wait for several things, use [Next].
 func Receive[T any](ctx context.Context, signal *sdk.Signal[T], timeout time.Duration) (T, error) {
+	linked.Functions.CheckUnit("durable.Receive", timeout)
 	var r sdk.Received[T]
 	err := signalError(signal.Name(), executionOf(ctx, "Receive").Receive(signal.Name(), timeout, decoder(ctx, "signal", &r)).Err)
 	return r.Value, err

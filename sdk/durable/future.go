@@ -72,6 +72,7 @@ func start(ctx context.Context, unit sdk.Registrable, name string, in any, opts 
 
 // After starts a timer, for [First]. Its future finishes after d.
 func After(ctx context.Context, d time.Duration) *Future[struct{}] {
+	linked.Functions.CheckUnit("durable.After", d)
 	return newFuture[struct{}](executionOf(ctx, "After").After(d), "")
 }
 

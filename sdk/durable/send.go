@@ -31,6 +31,7 @@ func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T)
 // [sdk.Request.Call]. A timeout of 0 means none. When it expires, the error matches [ErrTimeout], and
 // the request stays with its recipient.
 func Request[In, Out any](ctx context.Context, r *sdk.Request[In, Out], to sdk.Callee, in In, timeout time.Duration) (Out, error) {
+	linked.Functions.CheckUnit("durable.Request", timeout)
 	var out Out
 	m := message{step: "request " + r.Name(), signal: r.Name(), request: true, to: to, typ: reflect.TypeFor[In](), value: in}
 	m.timeout = timeout

@@ -15,6 +15,9 @@ type Functions[Registrable, Callee, SubmitOption, AnyOption any] interface {
 	// Define turns a new *sdk.Task into a durable function. It records the application's source
 	// line, so it must be called by the function that the application has called.
 	Define(task Registrable, strict bool)
+	// CheckUnit warns about a duration that looks like a number without its unit. It has the same
+	// rule for its caller.
+	CheckUnit(operation string, d time.Duration)
 	// ForDryRun returns the durable functions that a worker would run if it registered the units,
 	// by name. They have no cluster, and are for a replay.DryRun.
 	ForDryRun(units []Registrable) (map[string]Function, error)
