@@ -151,7 +151,7 @@ func (linkedWorkers) Abandon(w *Worker) { w.abandon() }
 
 func (linkedWorkers) Tasks(unit Registrable) (tasks []link.Task[Registrable]) {
 	for _, core := range unit.definition().cores() {
-		task := link.Task[Registrable]{Name: core.name, Lossy: core.lossy}
+		task := link.Task[Registrable]{Name: core.name, Lossy: core.lossy, Function: core.function, Run: core.run}
 		if core.run != nil {
 			task.Unit = handlerOf(core)
 		}
@@ -169,6 +169,13 @@ func (linkedWorkers) Context(ctx context.Context, w *Worker, task *apiv1.Assignm
 }
 
 func (linkedAttempts) InTask(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
+
+func (linkedAttempts) Exclusive(ctx context.Context) bool {
+	a := attemptOf(ctx, "Exclusive")
+	a.session.mu.Lock()
+	defer a.session.mu.Unlock()
+	return a.exclusive()
+}
 
 func (linkedAttempts) InputSummary(ctx context.Context) string {
 	return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader]

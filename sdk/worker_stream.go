@@ -294,7 +294,7 @@ func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
 	over = stability.Stable()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	pause := over != nil && len(s.running)+len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero()
+	pause := over != nil && len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero() && !s.holdsLease()
 	if pause != s.beatsPaused {
 		s.beatsPaused = pause
 		s.renew(time.Now())
@@ -307,6 +307,17 @@ func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
 		return over
 	}
 	return nil
+}
+
+// holdsLease reports whether a running attempt still has its lease. A test may keep one without a
+// lease for months of virtual time. Precondition: mu is held.
+func (s *session) holdsLease() bool {
+	for _, a := range s.running {
+		if !a.leaseLost.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 // requestMax keeps a request below the 1 MiB that stock proxies accept.

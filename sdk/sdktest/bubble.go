@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Virtual time stands still while a goroutine of the bubble waits for real I/O, and the reader of an
@@ -40,9 +41,16 @@ func (u *userCalls) do(f func()) {
 func (h *harness) watchHandler(ctx context.Context, input []byte, next sdk.Handler) (result []byte, err error) {
 	if !h.script.realTime() {
 		defer closeIdleConnections()
+		ctx = replay.WithStepInterceptor(ctx, closeAfterStep)
 	}
 	h.calls.do(func() { result, err = next(ctx, input) })
 	return result, err
+}
+
+// closeAfterStep lets time pass while the function of a disconnected worker waits for its write.
+func closeAfterStep(ctx context.Context, _ string, next replay.StepFunc) ([]byte, error) {
+	defer closeIdleConnections()
+	return next(ctx)
 }
 
 // closeIdleConnections makes the most common I/O work in virtual time. A connection also must not

@@ -39,7 +39,7 @@ type finishedRun struct {
 // watchFunctions ends the test at a held job, and keeps finished runs.
 func (h *harness) watchFunctions(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 	inner := ctx
-	if h.script.plan == nil { // faults cause real replays
+	if h.script.baseline { // faults cause real replays
 		inner = replay.WithObserver(ctx, func(o replay.Outcome) { h.keepRun(ctx, o) })
 	}
 	result, err := next(inner, input)
@@ -80,6 +80,9 @@ func (h *harness) keepRun(ctx context.Context, o replay.Outcome) {
 
 // replayAll replays runs at later and later times. It needs a bubble without a cluster.
 func replayAll(ctx context.Context, units []sdk.Registrable, runs []finishedRun) error {
+	if len(runs) == 0 {
+		return nil
+	}
 	functions, err := linked.Functions.ForDryRun(units)
 	if err != nil {
 		return err

@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Scenario is the fresh state of one run of [Explore].
@@ -51,11 +48,17 @@ func (c *Counterexample) Error() string {
 //   - cancel-before: the job is canceled after the step is dispatched, before the handler runs.
 //   - redrive: like fail, and then the failed job is retried.
 //
+// [Thorough] adds further kinds, and is recommended.
+//
 // A durable function has a point for each step, as in "order/charge", and one for each of its
 // attempts, which end when it waits.
 //
 // Steps that run only after a fault, such as compensations, get a second fault. Compensations get
 // only crash and retry. See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
+//
+// Explore logs what it has covered, which go test -v shows: a row for each step, and a verdict that
+// names the gaps. All workers share the handlers of one setup, so it cannot find a step that relies
+// on what another has left in the process.
 func Explore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, setup func() Scenario[Out], opts ...Option) {
 	t.Helper()
 	if found := TryExplore(t, unit, in, setup, opts...); found != nil {
@@ -78,37 +81,17 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 		schedules[0] = config.plan.schedule
 	}
 	explored := map[string]bool{} // paths
+	covered := newCoverage()
 	for i := 0; i < len(schedules); i++ {
 		p := newPlan(schedules[i])
-		var err error
-		config.enter(t, func(t *testing.T, calls *userCalls) {
-			var scenario Scenario[Out]
-			calls.do(func() { scenario = setup() })
-			if scenario.Check == nil {
-				t.Fatal("sdktest: the scenario has no Check")
-			}
-			s := newScript(slices.Concat(opts, scenario.Options))
-			if s.pace != config.pace {
-				t.Fatal("sdktest: pass RealTime to Explore itself, not in the scenario")
-			}
-			if !s.start.Equal(config.start) {
-				t.Fatal("sdktest: pass StartClockAt to Explore itself, not in the scenario")
-			}
-			s.plan = p
-			r := execute(t, unit, in, s, calls)
-			if err = r.broken; err == nil {
-				calls.do(func() { err = scenario.Check(r.out, r.err) })
-			}
-			if stack := stackOf(r.err); err != nil && stack != "" {
-				t.Logf("sdktest: %v%s", r.err, stack)
-			}
-		})
+		err := runScenario(t, unit, in, setup, opts, p, covered)
 		switch missed := p.unfired(); {
 		case err != nil:
-			return &Counterexample{Schedule: strings.Join(p.schedule, ","), Err: err}
+			return &Counterexample{Schedule: p.String(), Err: err}
 		case config.plan != nil && len(missed) > 0:
 			t.Fatalf("sdktest: the run never reached the faults %q", missed)
 		case config.plan != nil:
+			config.warnIfIneffective(t, p)
 			return nil
 		case i == 0 && len(p.reached) == 0:
 			t.Fatal("sdktest: the job ran no task, so there is nothing to explore")
@@ -119,12 +102,88 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 			t.Fatalf("sdktest: there are more than %d schedules: use a smaller input, a lower Depth or SkipFaults", exploreRuns)
 		}
 	}
-	t.Logf("sdktest: the check held under %d schedules of faults", len(schedules)-1)
+	config.logf(t, "coverage of all runs:\n%s", covered.table())
+	if len(covered.unreached) > 0 {
+		config.logf(t, "warning: the faults %s never fired, because their runs took another course",
+			someOf(covered.unreached))
+	}
+	config.logf(t, "%s", covered.verdict(config))
 	return nil
+}
+
+// runScenario runs one schedule, and returns what makes it a counterexample.
+func runScenario[In, Out any](
+	t *testing.T, unit sdk.Submittable[In, Out], in In, setup func() Scenario[Out], opts []Option,
+	p *plan, covered *coverage,
+) (err error) {
+	t.Helper()
+	config := newScript(opts)
+	var s *script
+	var r result[Out]
+	// recheck calls handlers again, so it follows the check. It needs a bubble without a cluster.
+	recheck := func(t *testing.T) {
+		if err != nil || s == nil {
+			return
+		}
+		for _, gap := range s.checkFolds(t, r.folds) {
+			covered.gaps[gap] = true
+		}
+		err = replayAll(context.Background(), s.registrables(unit), r.finished)
+		if err != nil && !s.thorough { // such a test passed in earlier releases
+			s.logf(t, "warning: %v", err)
+			covered.gaps["a function is not deterministic"] = true
+			err = nil
+		}
+	}
+	config.enter(t, func(t *testing.T, calls *userCalls) {
+		if !config.realTime() {
+			// The channels of the scenario work only in this bubble. The first cleanup runs last.
+			t.Cleanup(func() { recheck(t) })
+		}
+		var scenario Scenario[Out]
+		calls.do(func() { scenario = setup() })
+		s = newScript(slices.Concat(opts, scenario.Options))
+		switch {
+		case scenario.Check == nil:
+			t.Fatal("sdktest: the scenario has no Check")
+		case s.pace != config.pace:
+			t.Fatal("sdktest: pass RealTime to Explore itself, not in the scenario")
+		case !s.start.Equal(config.start):
+			t.Fatal("sdktest: pass StartClockAt to Explore itself, not in the scenario")
+		case s.thorough != config.thorough:
+			t.Fatal("sdktest: pass Thorough to Explore itself, not in the scenario")
+		}
+		s.plan = p
+		s.baseline = len(p.schedule) == 0
+		r = execute(t, unit, in, s, calls)
+		if err = r.broken; err == nil {
+			calls.do(func() { err = scenario.Check(r.out, r.err) })
+		}
+		if stack := stackOf(r.err); err != nil && stack != "" {
+			t.Logf("sdktest: %v%s", r.err, stack)
+		}
+		covered.add(p, append(s.registrables(unit), unit), r.unfinished)
+		if err != nil || !s.baseline {
+			return
+		}
+		s.warnOfUnfired(t)
+		if r.err != nil {
+			s.logf(t, "warning: the job fails without any fault, so what follows its failure is untested: %v", r.err)
+			covered.gaps["the job fails without any fault"] = true
+		}
+	})
+	if config.realTime() && len(r.finished)+len(r.folds) > 0 {
+		synctest.Test(t, recheck)
+	}
+	return err
 }
 
 // extend returns the schedules that add one fault to that of a finished run.
 func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string) {
+	kinds := basicKinds
+	if s.thorough {
+		kinds = faultKinds
+	}
 	// Parallel steps start in any order; sorting keeps the first counterexample stable.
 	slices.SortFunc(p.reached, func(a, b point) int { return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.path, b.path)) })
 	for _, at := range p.reached {
@@ -132,18 +191,32 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 			continue
 		}
 		explored[at.path] = true
-		kinds := faultKinds
-		if at.compensation {
-			kinds = compensationKinds
-		}
 		for _, kind := range kinds {
-			if !slices.Contains(s.skip, kind) && !slices.Contains(s.skip, at.path+":"+kind) {
+			skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
+			if at.admits(kind) && !skipped {
 				schedules = append(schedules, append(slices.Clip(p.schedule), at.String()+":"+kind))
 			}
 		}
 	}
 	return schedules
 }
+
+// Thorough adds three kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].
+//
+//   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
+//     finished without it. Its context is still live, unless the task must not overlap, as in a
+//     saga. Compensations get this fault too.
+//   - lost-response: the handler runs, the attempt fails, and the job is canceled in the backoff.
+//   - lost-ack: a job that a handler submits with [sdk.ClientOf] is stored, but the answer is
+//     withheld until the call gives up, for at most a minute. The point is written step@submit.
+//
+// A last attempt gets only the first. The check also waits for the jobs that handlers have
+// submitted, for up to two minutes after their start times. With [RealTime], both limits are two
+// seconds. A function that acts differently in a replay fails the test instead of logging a warning.
+//
+// In [Run] and [Try] too, Thorough calls the handlers of each [sdk.Fold] again after the job, and
+// logs a warning if the result depends on the grouping of the items.
+func Thorough() Option { return func(s *script) { s.thorough = true } }
 
 // Depth makes [Explore] try every sequence of up to n faults. Default 1.
 func Depth(n int) Option {
@@ -175,6 +248,8 @@ func Replay(schedule string) Option {
 		faults := strings.FieldsFunc(schedule, func(r rune) bool { return r == ',' || r == ' ' })
 		for _, f := range faults {
 			s.checkFault(f)
+			_, kind, _ := strings.Cut(f, ":")
+			s.thorough = s.thorough || slices.Contains(extraKinds, kind)
 		}
 		s.plan = newPlan(faults)
 	}
@@ -184,159 +259,4 @@ func (s *script) checkFault(f string) {
 	if !faultSyntax.MatchString(f) {
 		s.err = errors.Join(s.err, fmt.Errorf("invalid fault %q: write step:kind, where kind is one of %s", f, strings.Join(faultKinds, ", ")))
 	}
-}
-
-// The kinds of fault, in the order in which they are explored. [Explore] describes them.
-var (
-	faultKinds = []string{"crash", "retry", "fail", "cancel", "cancel-before", "redrive"}
-	// A compensation that fails for good needs an operator, which no check could accept.
-	compensationKinds = faultKinds[:2]
-)
-
-// point is one execution of a step, named by its path through child jobs.
-type point struct {
-	path         string
-	nth          int // from 1
-	compensation bool
-}
-
-func (p point) String() string {
-	if p.nth > 1 {
-		return fmt.Sprintf("%s#%d", p.path, p.nth)
-	}
-	return p.path
-}
-
-var faultSyntax = regexp.MustCompile(`^[^\s:]+:(` + strings.Join(faultKinds, "|") + `)$`)
-
-// plan is the schedule of faults of one run, and the points that the run has reached.
-type plan struct {
-	schedule []string // point:kind
-
-	mu      sync.Mutex // guards what follows
-	fired   []string
-	counts  map[string]int
-	reached []point // since the last fault
-	redrive bool
-}
-
-func newPlan(schedule []string) *plan { return &plan{schedule: schedule, counts: map[string]int{}} }
-
-// reach records an execution of a step and returns the kind of fault to inject, if any.
-func (p *plan) reach(path string, compensation bool) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.counts[path]++
-	at := point{path, p.counts[path], compensation}
-	for _, fault := range p.schedule {
-		if kind, ok := strings.CutPrefix(fault, at.String()+":"); ok {
-			p.fired, p.reached = append(p.fired, fault), nil
-			p.redrive = p.redrive || kind == "redrive"
-			return kind
-		}
-	}
-	p.reached = append(p.reached, at)
-	return ""
-}
-
-// takeRedrive reports once that the failed job is to be retried. p may be nil.
-func (p *plan) takeRedrive() (redrive bool) {
-	if p != nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		redrive, p.redrive = p.redrive, false
-	}
-	return redrive
-}
-
-// unfired returns the faults whose points the run did not reach.
-func (p *plan) unfired() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(p.schedule), func(f string) bool { return slices.Contains(p.fired, f) })
-}
-
-var errInjected = errors.New("sdktest: injected fault")
-
-// injectPlan injects the scheduled faults on one worker.
-func (h *harness) injectPlan(host string) sdk.Interceptor {
-	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-		if h.script.plan == nil {
-			return next(ctx, input)
-		}
-		<-h.submitted
-		info := sdk.Info(ctx)
-		path, compensation, err := h.pathOf(context.WithoutCancel(ctx), info.Job)
-		if err != nil {
-			h.abort(err)
-			return nil, err
-		}
-		path += info.Step
-		if info.Shard > 0 {
-			path += fmt.Sprintf("[%d]", info.Shard)
-		}
-		ctx = replay.WithStepInterceptor(ctx, func(ctx context.Context, name string, next replay.StepFunc) ([]byte, error) {
-			return h.inject(ctx, host, h.script.plan.reach(path+"/"+pointName.Replace(name), compensation), next)
-		})
-		return h.inject(ctx, host, h.script.plan.reach(path, compensation), func(ctx context.Context) ([]byte, error) { return next(ctx, input) })
-	}
-}
-
-// pointName replaces what the name of a function's step may contain and a schedule cannot.
-var pointName = strings.NewReplacer(" ", "_", ":", "_", ",", "_", "#", "_")
-
-// inject runs a handler, or a step of a durable function, with one kind of fault or none.
-func (h *harness) inject(ctx context.Context, host, kind string, run func(context.Context) ([]byte, error)) ([]byte, error) {
-	switch {
-	case kind == "fail" || kind == "redrive":
-		return nil, sdk.Permanent(errInjected)
-	case kind == "cancel-before" && h.cancel(ctx):
-		return nil, context.Cause(ctx)
-	}
-	out, err := run(ctx)
-	switch {
-	case kind == "crash":
-		h.disconnect(host)()
-	case kind == "retry" && err == nil:
-		return nil, errInjected
-	case kind == "cancel" && h.cancel(ctx):
-		return nil, context.Cause(ctx)
-	}
-	return out, err
-}
-
-// cancel cancels the submitted job and reports whether that interrupted the attempt. It does not
-// interrupt detached child jobs and cleanup steps.
-func (h *harness) cancel(ctx context.Context) bool {
-	_ = h.client.Cancel(context.WithoutCancel(ctx), h.root, errInjected.Error()) // it may have finished
-	select {
-	case <-ctx.Done():
-		return true
-	case <-time.After(time.Second):
-		return false
-	}
-}
-
-// pathOf returns the prefix of the points of a job. Unlike the job's ID, it is the same in every
-// run.
-func (h *harness) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
-	if id == h.root {
-		return "", false, nil
-	}
-	job, err := h.client.Status(ctx, id)
-	switch {
-	case err != nil:
-		return "", false, err
-	case job.GetUndoOf() != "":
-		path, _, err = h.pathOf(ctx, job.GetUndoOf())
-		return path + "undo/", true, err
-	case job.GetPartOf() == "":
-		return job.GetWorkflow() + "/", false, nil // submitted by a handler
-	}
-	path, compensation, err = h.pathOf(ctx, job.GetPartOf())
-	path += job.GetPartStep()
-	if job.GetPartItem() > 1 {
-		path += fmt.Sprintf("[%d]", job.GetPartItem()-1)
-	}
-	return path + "/", compensation, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -28,6 +29,9 @@ type script struct {
 	depth      int
 	skip       []string
 	strict     bool // see StrictTypes
+	thorough   bool
+	baseline   bool              // no faults are scheduled, so functions and folds are checked afterward
+	onLog      func(text string) // for the tests of this package
 	err        error
 
 	mu         sync.Mutex // guards the counts in what follows
@@ -38,6 +42,7 @@ type script struct {
 // countdown counts the attempts of a task.
 type countdown struct {
 	task string
+	n    int // as given
 	left int
 	err  error
 }
@@ -51,6 +56,15 @@ func newScript(opts []Option) *script {
 		s.err = errors.Join(s.err, errRealClock)
 	}
 	return s
+}
+
+func (s *script) logf(t *testing.T, format string, args ...any) {
+	t.Helper()
+	text := fmt.Sprintf(format, args...)
+	t.Log("sdktest: " + text)
+	if s.onLog != nil {
+		s.onLog(text)
+	}
 }
 
 // Workers runs n workers with 8 slots for each queue. The default is 1, or 2 if a worker is to lose
@@ -81,17 +95,20 @@ func Fake[In, Out any](task *sdk.Task[In, Out], fn sdk.Func[In, Out]) Option {
 func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 	return func(s *script) {
 		addNamed(s, task)
-		s.failures = append(s.failures, &countdown{task.Name(), n, err})
+		s.failures = append(s.failures, &countdown{task: task.Name(), n: n, left: n, err: err})
 	}
 }
 
 // LoseLease disconnects the worker that runs the task's nth attempt (from 1, across all items) for
 // long enough that another worker takes the task over. The first result then arrives with an
 // expired lease, and the cluster must reject it. The worker's other tasks lose their leases too.
+//
+// A durable function runs until it must record something, so its next step runs twice. Use [Explore]
+// to reach its other steps. If there is no nth attempt, the run logs a warning.
 func LoseLease[In, Out any](task *sdk.Task[In, Out], nth int) Option {
 	return func(s *script) {
 		addNamed(s, task)
-		s.lostLeases = append(s.lostLeases, &countdown{task: task.Name(), left: nth})
+		s.lostLeases = append(s.lostLeases, &countdown{task: task.Name(), n: nth, left: nth})
 	}
 }
 
@@ -130,9 +147,8 @@ func (h *harness) injectOptions(host string) sdk.Interceptor {
 		lose, failure := h.script.attempt(sdk.Info(ctx).Task)
 		if lose {
 			defer h.disconnect(host)()
-			// The worker reconnects only after the handler, which may be waiting to be told.
-			lost, cancel := context.WithCancelCause(ctx)
-			defer time.AfterFunc(h.script.pace.lease, func() { cancel(sdk.ErrLeaseLost) }).Stop()
+			lost, stop := untilLeaseIsLost(ctx, h.script.pace.lease)
+			defer stop()
 			ctx = lost
 		}
 		if failure != nil {
@@ -161,19 +177,53 @@ func (s *script) attempt(task string) (lose bool, failure *countdown) {
 	return lose, nil
 }
 
-// disconnect isolates a worker. The returned function waits for its leases to expire, and
-// reconnects it.
-func (h *harness) disconnect(host string) (reconnect func()) {
+// warnOfUnfired reports the uses of FailFirst and LoseLease that have tested nothing.
+func (s *script) warnOfUnfired(t *testing.T) {
+	t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.lostLeases {
+		if c.n < 1 || c.left > 0 {
+			s.logf(t, "warning: LoseLease(%s, %d) never fired: attempts count from 1, and the task had %d",
+				c.task, c.n, c.n-c.left)
+		}
+	}
+	for _, c := range s.failures {
+		if c.left == c.n { // a large n is a way to say "always", so it need not be used up
+			s.logf(t, "warning: FailFirst(%s, %d) never fired", c.task, c.n)
+		}
+	}
+}
+
+// warnIfIneffective is warnOfUnfired for Replay.
+func (s *script) warnIfIneffective(t *testing.T, p *plan) {
+	t.Helper()
+	if !p.tookEffect() {
+		s.logf(t, "warning: a fault of %q never fired, although the run reached its step", p)
+	}
+}
+
+// untilLeaseIsLost returns a context that ends after d, for a handler that waits to be told.
+func untilLeaseIsLost(ctx context.Context, d time.Duration) (_ context.Context, stop func() bool) {
+	lost, cancel := context.WithCancelCause(ctx)
+	return lost, time.AfterFunc(d, func() { cancel(sdk.ErrLeaseLost) }).Stop
+}
+
+// disconnect isolates a worker until its leases have expired, and returns a function that waits for
+// that. A timer reconnects it, because a function cannot return before its write has an answer.
+func (h *harness) disconnect(host string) (wait func()) {
 	h.late.Add(1)
 	h.cluster.isolate(host)
 	if h.script.realTime() {
 		h.cluster.expire(host)
-	} else {
-		closeIdleConnections() // of a function's step
 	}
-	return func() {
-		time.Sleep(4 * h.script.pace.lease)
+	rejoined := make(chan struct{})
+	time.AfterFunc(4*h.script.pace.lease, func() {
 		h.cluster.rejoin(host)
+		close(rejoined)
+	})
+	return func() {
+		<-rejoined
 		h.late.Add(-1)
 	}
 }

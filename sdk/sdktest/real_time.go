@@ -21,9 +21,12 @@ func RealTime() Option { return func(s *script) { s.pace = &realPace } }
 
 // pace is how long a run waits for things.
 type pace struct {
-	poll  time.Duration
-	lease time.Duration // until a disconnected worker's tasks run elsewhere
-	drain time.Duration
+	poll     time.Duration
+	lease    time.Duration // until a disconnected worker's tasks run elsewhere
+	drain    time.Duration
+	stale    time.Duration // until the handler of a stalled attempt is told to stop
+	withhold time.Duration // the answers to a submission
+	followUp time.Duration // for the jobs that handlers have submitted
 	// A job is stuck when no attempt has started or ended for this long, and no timer is due within
 	// horizon. A missing handler cannot appear later, but a signal can.
 	stuckWithoutHandler, stuckAfter, horizon time.Duration
@@ -33,11 +36,13 @@ var (
 	// The lease and the drain are the SDK's defaults.
 	virtualPace = pace{
 		poll: time.Second, lease: 15 * time.Second, stuckWithoutHandler: time.Minute, stuckAfter: 30 * 24 * time.Hour, horizon: math.MaxInt64,
+		stale: time.Hour, withhold: time.Minute, followUp: 2 * time.Minute,
 	}
 	// The horizon is the default timeout of go test.
 	realPace = pace{
 		poll: 5 * time.Millisecond, lease: 25 * time.Millisecond, drain: time.Second,
 		stuckWithoutHandler: 3 * time.Second, stuckAfter: 10 * time.Second, horizon: 10 * time.Minute,
+		stale: 5 * time.Second, withhold: 2 * time.Second, followUp: 2 * time.Second,
 	}
 )
 
@@ -67,7 +72,7 @@ func (h *harness) skipBackoffs(ctx context.Context) {
 				break
 			}
 			status, _ := h.client.Status(ctx, job.GetId())
-			if slices.ContainsFunc(status.GetSteps(), func(s *apiv1.StepStatus) bool { return s.GetState() == "RETRY" || s.GetRetrying() > 0 }) {
+			if slices.ContainsFunc(status.GetSteps(), backsOff) && h.aiming.Load() == 0 {
 				_ = h.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error { // the job may have moved on
 					_, err := api.RetryNow(ctx, connect.NewRequest(&apiv1.RetryNowRequest{Id: job.GetId()}))
 					return err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
@@ -52,6 +53,7 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	t.Helper()
 	var r result[Out]
 	s := newScript(opts)
+	s.baseline = s.plan == nil
 	s.enter(t, func(t *testing.T, calls *userCalls) { r = execute(t, unit, in, s, calls) })
 	if errors.Is(r.broken, errCannotFinish) {
 		return r.out, r.broken
@@ -62,9 +64,14 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	if s.plan != nil && len(s.plan.unfired()) > 0 {
 		t.Fatalf("sdktest: the run never reached the faults %q", s.plan.unfired())
 	}
-	if len(r.finished) > 0 {
+	if s.plan != nil {
+		s.warnIfIneffective(t, s.plan)
+	}
+	s.warnOfUnfired(t)
+	if len(r.finished)+len(r.folds) > 0 {
 		synctest.Test(t, func(t *testing.T) {
 			s.startClock()
+			s.checkFolds(t, r.folds)
 			r.err = cmp.Or(replayAll(t.Context(), s.registrables(unit), r.finished), r.err)
 		})
 	}
@@ -73,10 +80,12 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 
 // result is the outcome of one run.
 type result[Out any] struct {
-	out      Out
-	err      error // of the job
-	broken   error // why the job could not run to its end
-	finished []finishedRun
+	out        Out
+	err        error // of the job
+	broken     error // why the job could not run to its end
+	finished   []finishedRun
+	folds      []*foldSample
+	unfinished []string // workflows of the jobs that handlers have submitted
 }
 
 // execute runs one job, within script.enter.
@@ -102,6 +111,11 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	h := &harness{
 		script: s, calls: calls, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
 		served: map[string]bool{}, runs: map[taskID]int{}, returns: map[string]int{}, submitted: make(chan struct{}),
+		settled: make(chan struct{}), folds: map[foldID]*foldSample{},
+	}
+	h.tasks = tasksOf(h.units)
+	if s.thorough && s.plan != nil {
+		c.ConfigureClients((&lostAcks{script: s}).install) // from here on, those of the workers
 	}
 	needs := needsOf(graph, options)
 	h.serve(slices.Sorted(maps.Keys(needs.queues)))
@@ -125,8 +139,9 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 			r.out, r.err = job.Await(ctx)
 		}
 		if s.plan != nil {
-			h.settle(ctx)
+			r.unfinished = h.finishFaults(ctx)
 		}
+		r.folds = h.completeFolds(ctx)
 	}
 	if advice := s.explainClock(r.err); advice != "" {
 		t.Logf("sdktest: %v%s", r.err, advice) // Try and Explore must pass on the job's error unchanged
@@ -184,11 +199,15 @@ type harness struct {
 	cluster   *Cluster
 	client    *sdk.Client
 	units     []sdk.Registrable
+	tasks     map[string]link.Task[sdk.Registrable] // of units, by name
 	abort     context.CancelCauseFunc
 	root      string // the job's ID, once submitted is closed
 	submitted chan struct{}
-	running   atomic.Int64 // handlers that have not returned
-	late      atomic.Int64 // those of them whose workers are disconnected
+	settled   chan struct{} // closed when only stalled attempts are left
+	running   atomic.Int64  // handlers that have not returned
+	late      atomic.Int64  // faults in progress, such as disconnected workers
+	stalled   atomic.Int64  // attempts with a stall that have not returned
+	aiming    atomic.Int64  // faults that wait for a backoff, which must not be skipped
 
 	// Owned by the watchdog while it runs.
 	served  map[string]bool
@@ -199,6 +218,17 @@ type harness struct {
 	activity int            // counts starts and ends of attempts
 	returns  map[string]int // of strict functions, by name
 	finished []finishedRun
+	folds    map[foldID]*foldSample
+}
+
+func tasksOf(units []sdk.Registrable) map[string]link.Task[sdk.Registrable] {
+	tasks := map[string]link.Task[sdk.Registrable]{}
+	for _, u := range units {
+		for _, task := range linked.Workers.Tasks(u) {
+			tasks[task.Name] = task
+		}
+	}
+	return tasks
 }
 
 // serve starts workers for queues that have none.
@@ -220,7 +250,9 @@ func (h *harness) serve(queues []string) {
 		host := h.cluster.newHost("worker")
 		cfg := sdk.WorkerConfig{
 			Queues: slots, DrainTimeout: h.script.pace.drain,
-			Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host), h.watchFunctions, h.watchHandler},
+			Interceptors: []sdk.Interceptor{
+				h.count, h.injectPlan(host), h.injectOptions(host), h.watchFunctions, h.watchFolds, h.watchHandler,
+			},
 		}
 		w := h.cluster.startWorker(host, cfg, h.units)
 		h.workers = append(h.workers, w)

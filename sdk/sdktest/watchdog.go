@@ -83,6 +83,12 @@ func (h *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]
 	return next(ctx, input)
 }
 
+func (h *harness) activitySoFar() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.activity
+}
+
 // watch serves queues that appear while the job runs, and aborts the run if the job is stuck. It
 // looks less often as time passes, so that long waits stay cheap.
 func (h *harness) watch(ctx context.Context, timeout time.Duration) {
@@ -104,9 +110,7 @@ func (h *harness) watch(ctx context.Context, timeout time.Duration) {
 		}
 		workers := len(h.workers)
 		h.serve(names)
-		h.mu.Lock()
-		activity := h.activity
-		h.mu.Unlock()
+		activity := h.activitySoFar()
 		if activity != seen || len(h.workers) != workers {
 			active, seen = time.Now(), activity
 		}
@@ -171,18 +175,5 @@ func (h *harness) rootID() string {
 		return h.root
 	default:
 		return ""
-	}
-}
-
-// settle waits for the compensation jobs and child jobs that outlive the submitted job.
-func (h *harness) settle(ctx context.Context) {
-	for again := true; again && ctx.Err() == nil; {
-		again = false
-		for job, err := range h.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
-			if err == nil && job.GetPartOf()+job.GetUndoOf() != "" {
-				_, _ = h.client.AwaitRaw(ctx, job.GetId())
-				again = true
-			}
-		}
 	}
 }

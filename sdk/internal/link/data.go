@@ -23,6 +23,8 @@ type Data[Client any] interface {
 type Attempts interface {
 	// InTask reports whether a context is that of a task.
 	InTask(ctx context.Context) bool
+	// Exclusive reports whether a worker stops the attempt when it cannot renew its lease.
+	Exclusive(ctx context.Context) bool
 	// InputSummary returns the result of Data.SummarizeInputs for the running task's job.
 	InputSummary(ctx context.Context) string
 	// IsPermanent reports whether an error wraps one from sdk.Permanent.

@@ -33,4 +33,8 @@ type Task[Registrable any] struct {
 	Unit Registrable // this task alone; nil if it has no handler
 	// Lossy says why the task's input or result does not survive JSON; nil if they do.
 	Lossy error
+	// Function reports whether the task is a durable function.
+	Function bool
+	// Run is the handler, on JSON documents; nil if there is none.
+	Run func(ctx context.Context, input []byte) ([]byte, error)
 }

@@ -19,17 +19,20 @@ var order = jobs.Order{ID: "o1", Tenant: "acme", Cents: 500}
 type fake struct {
 	mu      sync.Mutex
 	charges map[string]int
+	void    map[string]bool // refunded keys
 }
 
 func newHandlers() (*handlers.Handlers, *fake) {
-	f := &fake{charges: map[string]int{}}
+	f := &fake{charges: map[string]int{}, void: map[string]bool{}}
 	return &handlers.Handlers{Payments: f, Backend: f}, f
 }
 
 func (f *fake) Charge(_ context.Context, key string, order jobs.Order) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.charges[key] = order.Cents
+	if !f.void[key] {
+		f.charges[key] = order.Cents
+	}
 	return nil
 }
 
@@ -37,6 +40,7 @@ func (f *fake) Refund(_ context.Context, key string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.charges, key)
+	f.void[key] = true
 	return nil
 }
 
@@ -68,5 +72,5 @@ func TestFulfill_ChargesOnceOrNotAtAll(t *testing.T) {
 				return nil
 			},
 		}
-	})
+	}, sdktest.Thorough())
 }

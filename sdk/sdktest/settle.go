@@ -1,0 +1,73 @@
+package sdktest
+
+import (
+	"context"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// finishFaults waits, after the submitted job has finished, for all that a check must see. It
+// returns the workflows of the jobs that are still unfinished.
+func (h *harness) finishFaults(ctx context.Context) (unfinished []string) {
+	h.settle(ctx)
+	unfinished = h.awaitFollowUps(ctx)
+	stalled := h.stalled.Load() > 0
+	close(h.settled)
+	if !stalled {
+		return unfinished
+	}
+	h.script.pace.awaitZero(&h.stalled)
+	return h.awaitFollowUps(ctx)
+}
+
+// settle waits for the compensation jobs and child jobs that outlive the submitted job.
+func (h *harness) settle(ctx context.Context) {
+	for again := true; again && ctx.Err() == nil; {
+		again = false
+		for job, err := range h.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
+			if err == nil && job.GetPartOf()+job.GetUndoOf() != "" {
+				_, _ = h.client.AwaitRaw(ctx, job.GetId())
+				again = true
+			}
+		}
+	}
+}
+
+// maxFollowUpAttempts ends the wait for a job that polls, each of whose attempts is a failure point.
+const maxFollowUpAttempts = 50
+
+// awaitFollowUps waits, with Thorough, for the jobs that handlers have submitted, because a
+// duplicate shows only when it runs. They may be endless, so it returns the workflows of those that
+// it has given up on.
+func (h *harness) awaitFollowUps(ctx context.Context) (unfinished []string) {
+	p := h.script.pace
+	unfinished, lastStart := h.runningJobs(ctx)
+	if !h.script.thorough {
+		return unfinished
+	}
+	began := time.Now()
+	limit := p.followUp
+	if lastStart.After(began) && !h.script.realTime() {
+		limit += lastStart.Sub(began)
+	}
+	maxActivity := h.activitySoFar() + 2*maxFollowUpAttempts
+	for len(unfinished) > 0 && time.Since(began) < limit && h.activitySoFar() < maxActivity {
+		waited := time.Since(began)
+		time.Sleep(min(max(p.poll, waited/4), limit-waited))
+		unfinished, _ = h.runningJobs(ctx)
+	}
+	return unfinished
+}
+
+// runningJobs returns the workflows of the unfinished jobs, and the latest of their start times.
+func (h *harness) runningJobs(ctx context.Context) (workflows []string, lastStart time.Time) {
+	var lastMS int64
+	for job, err := range h.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
+		if err == nil { // otherwise the run is aborted
+			workflows = append(workflows, job.GetWorkflow())
+			lastMS = max(lastMS, job.GetStartsMs())
+		}
+	}
+	return workflows, time.UnixMilli(lastMS)
+}
