@@ -84,6 +84,11 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return exit.With(exit.Unavailable, "check the dates, the CA and the host names of both certificates; see `fanfold tls --help`",
 			fmt.Errorf("TLS with %s has failed: %s", strings.Join(c.addresses, ", "), text))
 	}
+	if errors.Is(err, errNoResponse) || errors.Is(err, wire.ErrSilent) { // a timeout does not show that a node is down
+		return exit.With(exit.Unavailable,
+			"the node may only be busy: try again, or check it and its address with `fanfold doctor`",
+			fmt.Errorf("the request to %s timed out: %s", strings.Join(c.addresses, ", "), failed.Message()))
+	}
 	if transient(err) {
 		return exit.With(exit.Unavailable, c.unreachableHint(err),
 			fmt.Errorf("no node is reachable at %s: %s", strings.Join(c.addresses, ", "), failed.Message()))
@@ -95,7 +100,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 func (c *Client) unreachableHint(err error) string {
 	op, ok := errors.AsType[*net.OpError](err)
 	neverConnected := ok && (op.Op == "dial" || op.Op == "proxyconnect")
-	if neverConnected || c.answered.Load() || errors.Is(err, errNoResponse) {
+	if neverConnected || c.answered.Load() {
 		return "start a node with `fanfold dev`, or set --address or FANFOLD_ADDR (host:port,host:port)"
 	}
 	return "the port is open, but the API does not answer there: set --address or FANFOLD_ADDR to a running node's " +
