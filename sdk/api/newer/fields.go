@@ -189,4 +189,8 @@ var rows = []Row{
 		Fields: []string{"CreateLinkRequest.question"},
 	},
 	{Since: 9, Before: Drop, Fields: []string{"JournalRecord.question"}},
+	{
+		Since: 9, Before: Pass, Feature: "partial pages: without them, a node searches until the page is full",
+		Fields: []string{"ListJobsRequest.allow_partial"},
+	},
 }

@@ -48,8 +48,11 @@ type ListJobsRequest struct {
 	// Only jobs whose error contains this text in "TYPE: MESSAGE", ignoring case. A * stands for any
 	// text, and a number matches only as a whole. The error of a job that has not failed is the last
 	// one of any task that has not succeeded.
-	Error         string `protobuf:"bytes,116,opt,name=error,proto3" json:"error,omitempty"`
-	Fingerprint   string `protobuf:"bytes,117,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only jobs whose error is in this group; see DeadJob
+	Error       string `protobuf:"bytes,116,opt,name=error,proto3" json:"error,omitempty"`
+	Fingerprint string `protobuf:"bytes,117,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only jobs whose error is in this group; see DeadJob
+	// Respond after about 250 ms of searching, with a page that may be short or empty. Only an empty
+	// next_page_token ends the list. A search by text always works this way.
+	AllowPartial  bool `protobuf:"varint,118,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +211,13 @@ func (x *ListJobsRequest) GetFingerprint() string {
 		return x.Fingerprint
 	}
 	return ""
+}
+
+func (x *ListJobsRequest) GetAllowPartial() bool {
+	if x != nil {
+		return x.AllowPartial
+	}
+	return false
 }
 
 // BulkOperation is an action on the jobs that match a filter.
@@ -895,7 +905,7 @@ var File_v1_job_list_proto protoreflect.FileDescriptor
 const file_v1_job_list_proto_rawDesc = "" +
 	"\n" +
 	"\x11v1/job_list.proto\x12\n" +
-	"fanfold.v1\x1a\fv1/job.proto\x1a\x10v1/monitor.proto\"\x84\x05\n" +
+	"fanfold.v1\x1a\fv1/job.proto\x1a\x10v1/monitor.proto\"\xa9\x05\n" +
 	"\x0fListJobsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
@@ -917,7 +927,8 @@ const file_v1_job_list_proto_rawDesc = "" +
 	"\n" +
 	"with_input\x18s \x01(\bR\twithInput\x12\x14\n" +
 	"\x05error\x18t \x01(\tR\x05error\x12 \n" +
-	"\vfingerprint\x18u \x01(\tR\vfingerprint\x1a8\n" +
+	"\vfingerprint\x18u \x01(\tR\vfingerprint\x12#\n" +
+	"\rallow_partial\x18v \x01(\bR\fallowPartial\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

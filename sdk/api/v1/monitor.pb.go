@@ -355,13 +355,14 @@ func (x *CountJobsRequest) GetGroupBy() string {
 }
 
 type CountJobsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Total         *JobCounts             `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
-	Groups        []*JobCounts           `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`    // at most 500, those with the most unfinished jobs first
-	Partial       bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"` // only the newest jobs were counted
-	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Total              *JobCounts             `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
+	Groups             []*JobCounts           `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`    // at most 500, those with the most unfinished jobs first
+	Partial            bool                   `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"` // only the newest jobs were counted
+	Index              uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	OnlySuccessPartial bool                   `protobuf:"varint,5,opt,name=only_success_partial,json=onlySuccessPartial,proto3" json:"only_success_partial,omitempty"` // with partial: every job that was not counted is in SUCCESS
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *CountJobsResponse) Reset() {
@@ -420,6 +421,13 @@ func (x *CountJobsResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *CountJobsResponse) GetOnlySuccessPartial() bool {
+	if x != nil {
+		return x.OnlySuccessPartial
+	}
+	return false
 }
 
 type JobCounts struct {
@@ -1806,12 +1814,13 @@ const file_v1_monitor_proto_rawDesc = "" +
 	"\x04time\x18\a \x01(\v2\x13.fanfold.v1.JobTimeR\x04time\x12\x1f\n" +
 	"\vwith_errors\x18\b \x01(\bR\n" +
 	"withErrors\x12\x19\n" +
-	"\bgroup_by\x18\t \x01(\tR\agroupBy\"\x9f\x01\n" +
+	"\bgroup_by\x18\t \x01(\tR\agroupBy\"\xd1\x01\n" +
 	"\x11CountJobsResponse\x12+\n" +
 	"\x05total\x18\x01 \x01(\v2\x15.fanfold.v1.JobCountsR\x05total\x12-\n" +
 	"\x06groups\x18\x02 \x03(\v2\x15.fanfold.v1.JobCountsR\x06groups\x12\x18\n" +
 	"\apartial\x18\x03 \x01(\bR\apartial\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xa9\x01\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x120\n" +
+	"\x14only_success_partial\x18\x05 \x01(\bR\x12onlySuccessPartial\"\xa9\x01\n" +
 	"\tJobCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x129\n" +
