@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -117,6 +118,15 @@ func (m *Machine) View() *View {
 	}
 }
 
+// Read calls f with a view whose scans fail with ctx's error once ctx is done.
+func (m *Machine) Read(ctx context.Context, f func(*View) error) (err error) {
+	v := m.View()
+	defer v.Close()
+	defer record.Catch(&err) // for the queries that return no error
+	v.Disk.R.StopWith(ctx)
+	return f(v)
+}
+
 // Tokens returns the cluster's API tokens. It returns nil if there are none, in which case callers
 // need no token.
 func (m *Machine) Tokens() *Tokens { return tokens.Of(m.Machine) }
@@ -136,7 +146,7 @@ func (m *Machine) WarnOfSchedules(from []byte, n int) (next []byte, err error) {
 }
 
 // BacklogOffsets returns what must be added to Reading.Routes to get the waiting tasks of each
-// route. It reads every job.
+// route. It reads every running job.
 func (m *Machine) BacklogOffsets() (map[Route]int64, error) {
 	v, counted, err := m.BacklogView()
 	if err != nil {

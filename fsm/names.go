@@ -189,6 +189,8 @@ type (
 	Known = view.Known
 	// JobFilter selects jobs; empty fields select all.
 	JobFilter = view.JobFilter
+	// JobScan describes a pass over jobs in the order of their IDs.
+	JobScan = view.JobScan
 	// Having selects jobs by their attributes.
 	Having = view.Having
 

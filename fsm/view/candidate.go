@@ -26,11 +26,8 @@ type Candidate struct {
 
 // Candidates calls f for the jobs with IDs above the given one, lowest first, until f returns false.
 func (z *Summarizer) Candidates(after record.JobID, f func(Candidate) bool) (err error) {
-	defer record.Catch(&err)
-	z.v.Disk.Scan(append(record.KeyJob(after), 0), []byte{record.TagJob + 1}, func(k, b []byte) bool {
-		return f(z.candidate(z.withAllSteps(job.DecodeJob(record.ParseJobKey(k), b))))
-	})
-	return nil
+	_, err = z.Scan(JobScan{After: after, OldestFirst: true}, f)
+	return err
 }
 
 // Test returns the result of f for a job, or ErrNotFound.

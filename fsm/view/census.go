@@ -11,6 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/sparse"
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -53,13 +55,14 @@ const (
 )
 
 // Census returns the routes of all namespaces that have tasks outside their queues, sorted by name.
-// It scans all timers and leases, so callers should limit how often they call it.
+// It reads all of those tasks, so callers should limit how often they call it.
 func (v View) Census(wallMS int64) (all []*RouteCensus, err error) {
 	defer record.Catch(&err)
 	c := census{v: v, jobs: v.Summarizer(), nowMS: v.State.Elapsed(wallMS), routes: map[meter.Route]*RouteCensus{}}
 	delayed := 0
 	for _, tag := range []byte{record.TagTimer, record.TagWall} {
-		for k := range v.Disk.ScanTag(tag) {
+		timers := store.Selection{Low: []byte{tag}, High: []byte{tag + 1}, Classes: sparse.TaskTimers}
+		v.Disk.R.Select(timers, func(k, _ []byte) bool {
 			switch _, kind, ref := record.ParseTimer(k); {
 			case kind == record.DutyTask:
 				c.add(censusTask{ref: ref})
@@ -67,7 +70,8 @@ func (v View) Census(wallMS int64) (all []*RouteCensus, err error) {
 				delayed++
 				c.add(censusTask{ref: ref, delayed: true})
 			}
-		}
+			return true
+		})
 	}
 	for _, b := range v.Disk.ScanTag(record.TagLease) {
 		if l := dispatch.DecodeLease(b); !l.Revoked {

@@ -134,28 +134,19 @@ func (v View) JobsThat(
 	f JobFilter, keep func(record.JobID) (bool, error), after record.JobID, limit int,
 ) (jobs []*JobView, next record.JobID, err error) {
 	defer record.Catch(&err)
-	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
-	defer func() { record.Must(it.Close()) }()
-	ok := it.Last()
-	if !after.IsZero() {
-		ok = it.SeekLT(record.KeyJob(after))
-	}
-	for ; ok; ok = it.Prev() {
-		j := job.DecodeJob(record.ParseJobKey(it.Key()), bytes.Clone(it.Value()))
-		if !v.selects(&f, j) {
-			continue
+	v.eachJob(JobScan{After: after, Filter: f}, func(j *job.Job) bool {
+		kept, err := keep(j.ID)
+		record.Must(err)
+		switch {
+		case !kept:
+		case len(jobs) == limit:
+			next = jobs[limit-1].ID
+		default:
+			jobs = append(jobs, v.job(job.ReadJob(v.Disk, j.ID)))
 		}
-		if kept, err := keep(j.ID); err != nil {
-			return nil, record.JobID{}, err
-		} else if !kept {
-			continue
-		}
-		if len(jobs) == limit {
-			return jobs, jobs[limit-1].ID, nil
-		}
-		jobs = append(jobs, v.job(job.ReadJob(v.Disk, j.ID)))
-	}
-	return jobs, record.JobID{}, nil
+		return next.IsZero()
+	})
+	return jobs, next, nil
 }
 
 func (v View) selects(f *JobFilter, j *job.Job) bool {

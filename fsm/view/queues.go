@@ -98,16 +98,12 @@ func queueView(q *dispatch.Queue) *QueueView {
 	return v
 }
 
-// Backlog counts the waiting tasks of each route, as their queues count them. It reads every job.
+// Backlog counts the waiting tasks of each route, as their queues count them.
 func (v View) Backlog() (routes map[meter.Route]int64, err error) {
 	defer record.Catch(&err)
 	routes = map[meter.Route]int64{}
 	z := v.Summarizer()
-	v.Disk.Scan([]byte{record.TagJob}, []byte{record.TagJob + 1}, func(k, b []byte) bool {
-		j := job.DecodeJob(record.ParseJobKey(k), b)
-		if j.State != record.JobRunning {
-			return true
-		}
+	v.eachJob(JobScan{Filter: JobFilter{State: record.JobRunning}, OldestFirst: true}, func(j *job.Job) bool {
 		j = z.withAllSteps(j)
 		sh := z.shape(j)
 		for i := range j.Steps {

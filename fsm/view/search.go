@@ -27,23 +27,19 @@ const (
 // EachKnown calls f with the searchable text of each job, newest ID first, starting after the given
 // ID (zero for the first), until f returns false. The argument of f is valid only during the call.
 func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
+	_, err = v.ScanKnown(JobScan{After: after}, f)
+	return err
+}
+
+// ScanKnown is like Summarizer.Scan, but yields searchable text as EachKnown does.
+func (v View) ScanKnown(s JobScan, f func(*Known) bool) (next record.JobID, err error) {
 	defer record.Catch(&err)
-	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
-	defer func() { record.Must(it.Close()) }()
-	ok := it.Last()
-	if !after.IsZero() {
-		ok = it.SeekLT(record.KeyJob(after))
-	}
 	var k Known
-	for ; ok; ok = it.Prev() {
-		j := job.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
+	return v.eachJob(s, func(j *job.Job) bool {
 		k.ID, k.Graph = j.ID, j.Graph
 		k.Text = lower(v.appendSearchText(k.Text[:0], j))
-		if !f(&k) {
-			return nil
-		}
-	}
-	return nil
+		return f(&k)
+	}), nil
 }
 
 func (v View) appendSearchText(to []byte, j *job.Job) []byte {

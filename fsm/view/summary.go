@@ -129,17 +129,8 @@ func (z *Summarizer) Of(id record.JobID) (s *Summary, err error) {
 // Each calls f for the jobs with IDs below the given one (zero: all), newest first, until f returns
 // false.
 func (z *Summarizer) Each(after record.JobID, f func(*Summary) bool) (err error) {
-	defer record.Catch(&err)
-	it := z.v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
-	defer func() { record.Must(it.Close()) }()
-	ok := it.Last()
-	if !after.IsZero() {
-		ok = it.SeekLT(record.KeyJob(after))
-	}
-	for ok && f(z.decode(record.ParseJobKey(it.Key()), it.Value())) {
-		ok = it.Prev()
-	}
-	return nil
+	_, err = z.Scan(JobScan{After: after}, func(c Candidate) bool { return f(c.Summary()) })
+	return err
 }
 
 // These calls f for each of ids, which must be in ascending order. It passes nil for a job that

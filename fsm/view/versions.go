@@ -69,24 +69,15 @@ func (v View) eachUnfinished(
 	namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*job.Job, *dag.Graph) bool,
 ) (next record.JobID, err error) {
 	defer record.Catch(&err)
-	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
-	defer func() { record.Must(it.Close()) }()
-	ok := it.Last()
-	if !after.IsZero() {
-		ok = it.SeekLT(record.KeyJob(after))
+	read := 0
+	scan := JobScan{After: after, Filter: JobFilter{Namespace: namespace, Workflow: workflow}, Over: func() bool {
+		read++
+		return read%256 == 0 && over()
+	}}
+	if !rerunnable { // otherwise a successful job counts too, if it may still be compensated
+		scan.States = []record.JobState{record.JobRunning, record.JobPaused}
 	}
-	for n := 1; ok; ok = it.Prev() {
-		j := job.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
-		if (!j.State.Ended() || rerunnable) && j.Namespace == namespace {
-			g := v.StoredGraph(j.Graph)
-			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || job.MayRunAgain(v.Disk, j)) && !f(j, g) {
-				return j.ID, nil
-			}
-		}
-		n++
-		if n%256 == 0 && over() {
-			return j.ID, nil
-		}
-	}
-	return record.JobID{}, nil
+	return v.eachJob(scan, func(j *job.Job) bool {
+		return !job.MayRunAgain(v.Disk, j) || f(j, v.StoredGraph(j.Graph))
+	}), nil
 }

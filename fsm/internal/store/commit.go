@@ -135,6 +135,7 @@ func (w *Write) insert() (err error) {
 			record.Must(batch.Set(key, c.Value, nil))
 		}
 	}
+	s.rare.note(changes)
 	s.pacer.wrote(batch.Len())
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("fsm: write: %w", err)

@@ -1,8 +1,10 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -45,6 +47,41 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 	return p.r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 }
 
+// snapshotSource is the source of a Snapshot.
+type snapshotSource struct {
+	pebbleSource
+	store    *Store
+	version  uint64          // see package sparse
+	caller   context.Context // nil: scans run to their end
+	keysRead atomic.Uint64
+}
+
+func (s *snapshotSource) get(key []byte) ([]byte, io.Closer, error) {
+	s.keysRead.Add(1)
+	return s.pebbleSource.get(key)
+}
+
+// KeysRead counts the lookups and the steps of scans in the snapshots that have been closed.
+func (s *Store) KeysRead() uint64 { return s.keysRead.Load() }
+
+// StopWith makes the scans of a snapshot's readers fail with ctx's error once ctx is done.
+func (r Reader) StopWith(ctx context.Context) {
+	if s, ok := r.from.(*snapshotSource); ok {
+		s.caller = ctx
+	}
+}
+
+// step accounts for one key of a scan, and ends a scan that nobody waits for.
+func (r Reader) step() {
+	r.readers.abortIfClosing()
+	if s, ok := r.from.(*snapshotSource); ok {
+		s.keysRead.Add(1)
+		if s.caller != nil {
+			record.Must(s.caller.Err())
+		}
+	}
+}
+
 // WriterReader returns a reader for the goroutine that commits, which never runs concurrently with
 // Close.
 func (s *Store) WriterReader() Reader { return Reader{from: latest{s, true}} }
@@ -64,12 +101,14 @@ func (s *Store) Snapshot() (Snapshot, error) {
 	if err := s.Readers.Enter(); err != nil {
 		return Snapshot{Reader: Reader{readers: s.Readers}}, err
 	}
+	version := s.rare.clock.Load() // before the wait, so that the snapshot has every commit up to it
 	if err := s.AwaitCommit(); err != nil {
 		s.Readers.Leave()
 		return Snapshot{Reader: s.Reader()}, err
 	}
 	snapshot := pebbleOf(s).NewSnapshot()
-	return Snapshot{Reader{pebbleSource{snapshot}, s.Readers}, snapshot}, nil
+	from := &snapshotSource{pebbleSource: pebbleSource{snapshot}, store: s, version: version}
+	return Snapshot{Reader{from, s.Readers}, snapshot}, nil
 }
 
 // Close releases the snapshot and ends its read.
@@ -78,6 +117,8 @@ func (s Snapshot) Close() error {
 		return nil
 	}
 	defer s.readers.Leave()
+	from := s.from.(*snapshotSource)
+	from.store.keysRead.Add(from.keysRead.Load())
 	return s.snapshot.Close()
 }
 
@@ -118,7 +159,7 @@ func (r Reader) Scan(low, high []byte, f func(key, value []byte) bool) (skipped 
 		if !f(it.Key(), value) {
 			break
 		}
-		r.readers.abortIfClosing()
+		r.step()
 	}
 	record.Must(it.Error())
 	steps := it.Stats().ForwardStepCount
@@ -130,7 +171,7 @@ func (r Reader) Iter(low, high []byte) Iterator {
 	if r.readers == nil {
 		return r.iterate(low, high)
 	}
-	return abortingIterator{r.iterate(low, high), r.readers}
+	return abortingIterator{r.iterate(low, high), r}
 }
 
 func (r Reader) iterate(low, high []byte) Iterator {
@@ -140,18 +181,23 @@ func (r Reader) iterate(low, high []byte) Iterator {
 	return it
 }
 
-// abortingIterator keeps a scan of millions of keys from delaying Close.
+// abortingIterator keeps a scan of millions of keys from delaying Close or outliving its caller.
 type abortingIterator struct {
 	Iterator
-	readers *Readers
+	reader Reader
+}
+
+func (i abortingIterator) SeekGE(key []byte) bool {
+	i.reader.step()
+	return i.Iterator.SeekGE(key)
 }
 
 func (i abortingIterator) Next() bool {
-	i.readers.abortIfClosing()
+	i.reader.step()
 	return i.Iterator.Next()
 }
 
 func (i abortingIterator) Prev() bool {
-	i.readers.abortIfClosing()
+	i.reader.step()
 	return i.Iterator.Prev()
 }

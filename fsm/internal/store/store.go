@@ -41,6 +41,9 @@ type Store struct {
 	writing      atomic.Pointer[Write] // the commit that is under way or has failed, or nil
 	writerWaits  atomic.Bool
 
+	rare     *rareKeys
+	keysRead atomic.Uint64
+
 	open context.Context // done when Close begins
 	shut context.CancelFunc
 }
@@ -60,6 +63,7 @@ func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options,
 	fs = fatalDirSync{FS: fs, health: h, onFatal: o.OnFatal} // before the default, which panics
 	o.setDefaults()
 	s := &Store{Readers: newReaders(), opts: o, health: h, backpressure: newBackpressure()}
+	s.rare = newRareKeys()
 	s.health.live.Store(live)
 	s.pacer = &pacer{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), o.MemtableBytes)}
 	po := pebbleOptions(s.pacer, &s.opts, s.health, s.backpressure)
