@@ -37,7 +37,7 @@ func (s *server) ExplainTask(
 	if denied := s.authorize(ctx, req.Msg); denied != nil { // a caller that cannot be checked gets NO_LEADER too
 		return nil, s.fail(denied)
 	}
-	stale, viewErr := withView(s, req.Msg, explainTask)
+	stale, viewErr := withView(ctx, s, req.Msg, explainTask)
 	var refusal *fsm.Refusal
 	switch {
 	case errors.Is(viewErr, fsm.ErrNotFound), errors.As(viewErr, &refusal) && refusal.Code == fsm.CodeNotFound:
@@ -72,7 +72,7 @@ func (s *server) explainTask(
 	if _, err := eng.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	res, err := withView(s, q, explainTask)
+	res, err := withView(ctx, s, q, explainTask)
 	if err != nil {
 		return nil, err
 	}

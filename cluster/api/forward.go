@@ -75,7 +75,7 @@ func serveRead[Q any, R any](ctx context.Context, s *server, req *connect.Reques
 		if err := s.checkFields(ctx, msg, req.Header(), leading); err != nil {
 			return nil, err
 		}
-		res, err := withView(s, req.Msg, read)
+		res, err := withView(ctx, s, req.Msg, read)
 		if err != nil {
 			return nil, s.fail(err)
 		}
@@ -85,14 +85,19 @@ func serveRead[Q any, R any](ctx context.Context, s *server, req *connect.Reques
 		if _, err := eng.ReadIndex(ctx); err != nil {
 			return nil, err
 		}
-		return withView(s, q, read)
+		return withView(ctx, s, q, read)
 	})
 }
 
-func withView[Q, R any](s *server, q *Q, read func(*fsm.View, *Q) (*R, error)) (*R, error) {
-	v := s.host.Machine().View()
-	defer v.Close()
-	return read(v, q)
+// withView calls read with a view whose scans stop when ctx is done.
+func withView[Q, R any](
+	ctx context.Context, s *server, q *Q, read func(*fsm.View, *Q) (*R, error),
+) (res *R, err error) {
+	err = s.host.Machine().Read(ctx, func(v *fsm.View) (err error) {
+		res, err = read(v, q)
+		return err
+	})
+	return res, err
 }
 
 // leaderEngine returns the engine for a stream, which only the leader serves.

@@ -80,7 +80,7 @@ func (s *server) getJob(ctx context.Context, eng *engine.Engine, q *apiv1.GetJob
 // jobWithProgress reads a job from this node's state, and adds the progress that workers have
 // reported to the leader.
 func (s *server) jobWithProgress(ctx context.Context, eng *engine.Engine, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
-	res, err := withView(s, q, readJob)
+	res, err := withView(ctx, s, q, readJob)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (s *server) TraceJob(ctx context.Context, namespace, id string) (*jobtrace.
 	if err := s.authorize(ctx, q); err != nil {
 		return nil, s.fail(err)
 	}
-	trace, err := withView(s, q, traceJob)
+	trace, err := withView(ctx, s, q, traceJob)
 	return trace, s.fail(err)
 }
 

@@ -21,10 +21,13 @@ var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 func (s *server) ListJobs(
 	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
 ) (*connect.Response[apiv1.ListJobsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJobs, s.listJobs)
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJobs,
+		func(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+			return s.listJobs(ctx, v, q)
+		})
 }
 
-func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+func (s *server) listJobs(ctx context.Context, v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
 	ns, size, after, err := convert.ParsePage(q, convert.ParseJobID)
 	if err != nil {
 		return nil, err
@@ -33,17 +36,14 @@ func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJob
 	if err != nil {
 		return nil, err
 	}
-	summaries := v.Summarizer()
-	keep := func(id fsm.JobID) (bool, error) { return summaries.Test(id, query.Keeps) }
 	var found find.Found
-	switch {
-	case q.GetText() != "":
+	if q.GetText() != "" {
+		summaries := v.Summarizer()
+		keep := func(id fsm.JobID) (bool, error) { return summaries.Test(id, query.Keeps) }
 		search := find.Query{JobFilter: query.Stored, Text: q.GetText(), Keep: keep, After: after, Limit: size}
 		found, err = s.finder.Find(v, search)
-	case query.Indexed():
-		found, err = s.listIndexed(v, query.Filter, after, size)
-	default:
-		found.Jobs, found.Next, err = v.JobsThat(query.Stored, keep, after, size)
+	} else {
+		found, err = s.fillPage(ctx, v, query, jobindex.NewPage(after, size, q.GetAllowPartial()))
 	}
 	if err != nil {
 		return nil, err
@@ -67,12 +67,19 @@ func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJob
 	return res, nil
 }
 
-func (s *server) listIndexed(v *fsm.View, f jobindex.Filter, after fsm.JobID, size int) (found find.Found, err error) {
-	var ids []fsm.JobID
-	if ids, found.Next, err = s.jobs.List(v, f, after, size); err != nil {
+func (s *server) fillPage(
+	ctx context.Context, v *fsm.View, q *jobindex.Query, page *jobindex.Page,
+) (found find.Found, err error) {
+	if q.Indexed() {
+		err = s.jobs.List(ctx, v, q.Filter, page)
+	} else {
+		err = q.Scan(v, page)
+	}
+	if err != nil {
 		return found, err
 	}
-	for _, id := range ids {
+	found.Next = page.Next
+	for _, id := range page.IDs {
 		j, err := v.Job(id)
 		if err != nil {
 			return found, err

@@ -53,11 +53,14 @@ func (s *server) CountJobs(
 				return nil, convert.Invalid("invalid group_by %.32q: use QUEUE, TASK, PARTITION or WORKFLOW",
 					q.GetGroupBy())
 			}
-			counts, err := s.jobs.Count(f, by)
+			counts, err := s.jobs.Count(ctx, f, by)
 			if err != nil {
 				return nil, err
 			}
-			res := &apiv1.CountJobsResponse{Total: jobCounts(&counts.Total), Partial: counts.Partial, Index: v.Index()}
+			res := &apiv1.CountJobsResponse{
+				Total: jobCounts(&counts.Total), Index: v.Index(),
+				Partial: counts.Partial, OnlySuccessPartial: counts.OnlySuccessPartial,
+			}
 			for _, g := range counts.Groups {
 				res.Groups = append(res.Groups, jobCounts(g))
 			}
@@ -85,15 +88,20 @@ var _ = declare("ListRetries", policy{roles: authz.Read, scope: authz.Namespace}
 func (s *server) ListRetries(
 	ctx context.Context, req *connect.Request[apiv1.ListRetriesRequest],
 ) (*connect.Response[apiv1.ListRetriesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries, s.listRetries)
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries,
+		func(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
+			return s.listRetries(ctx, v, q)
+		})
 }
 
-func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
+func (s *server) listRetries(
+	ctx context.Context, v *fsm.View, q *apiv1.ListRetriesRequest,
+) (*apiv1.ListRetriesResponse, error) {
 	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
-	ids, partial, err := s.jobs.Retrying(ns, q.GetQueue(), q.GetTask(), maxRetriesRead)
+	ids, partial, err := s.jobs.Retrying(ctx, ns, q.GetQueue(), q.GetTask(), maxRetriesRead)
 	if err != nil {
 		return nil, err
 	}

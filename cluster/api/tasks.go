@@ -170,9 +170,7 @@ func (s *server) ListTasks(
 			if _, err := eng.ReadIndex(ctx); err != nil {
 				return nil, err
 			}
-			v := s.host.Machine().View()
-			defer v.Close()
-			res, err := listTasks(v, q)
+			res, err := withView(ctx, s, q, listTasks)
 			if err != nil {
 				return nil, err
 			}
@@ -330,7 +328,7 @@ func (s *server) listLogs(ctx context.Context, eng *engine.Engine, q *apiv1.List
 		if _, err := eng.ReadIndex(ctx); err != nil {
 			return nil, err
 		}
-		res, err := withView(s, q, listLogs)
+		res, err := withView(ctx, s, q, listLogs)
 		if err != nil || wait == 0 || len(res.GetEntries()) > 0 || res.GetMore() || res.GetEnded() {
 			return res, err
 		}

@@ -90,9 +90,12 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 	if _, err := eng.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	v := s.host.Machine().View()
-	ids, next, err := v.BoundTo(ns, q.GetWorkflow(), q.GetFrom(), after, rollMax, expiresAfter(rollTimeout))
-	_ = v.Close()
+	var ids []fsm.JobID
+	var next fsm.JobID
+	err = s.host.Machine().Read(ctx, func(v *fsm.View) (err error) {
+		ids, next, err = v.BoundTo(ns, q.GetWorkflow(), q.GetFrom(), after, rollMax, expiresAfter(rollTimeout))
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -164,13 +164,13 @@ func (s *server) lookUp(ctx context.Context, eng *engine.Engine, start namedStar
 	if err := s.authorize(ctx, q); err != nil { // the error would suggest the namespace's names
 		return nil, err
 	}
-	if w, err := withView(s, q, s.currentWorkflow); err == nil {
+	if w, err := withView(ctx, s, q, s.currentWorkflow); err == nil {
 		return w, nil
 	}
 	if _, err := eng.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	return withView(s, q, s.currentWorkflow)
+	return withView(ctx, s, q, s.currentWorkflow)
 }
 
 // resolve returns a copy of a job that names a workflow. The original may still be forwarded.

@@ -47,7 +47,7 @@ func (s *server) announceWorkflows(
 		return nil, err
 	}
 	a := &announcement{s: s, actor: authz.FromContext(ctx), session: s.resumableSession(ctx, eng, q.GetSession())}
-	c, err := withView(s, q, a.command)
+	c, err := withView(ctx, s, q, a.command)
 	res := &apiv1.AnnounceWorkflowsResponse{Warnings: a.warnings}
 	if err != nil || len(c.Workflows) == 0 {
 		return res, err

@@ -51,9 +51,15 @@ func (d *dashboard) applyDirectly(ctx context.Context, b bulkAction, form url.Va
 func (d *dashboard) affectedJobs(
 	ctx context.Context, b bulkAction, f filter, atMS int64,
 ) (ids []string, more bool, err error) {
+	// No partial pages: a repeated action starts at the newest job, and would never reach old ones.
+	q, err := f.request()
+	if err != nil {
+		return nil, false, err
+	}
 	var page jobList
 	for began := time.Now(); len(ids) < maxDirectJobs && time.Since(began) < bulkCountTimeout; {
-		page, err = d.find(ctx, f, page.Next, maxDirectJobs-len(ids), listTimeout)
+		q.PageToken = page.Next
+		page, err = d.list(ctx, q, maxDirectJobs-len(ids), listTimeout)
 		if err != nil {
 			return nil, false, err
 		}

@@ -99,6 +99,9 @@ func (n *node) one() *apiv1.JobStatus {
 }
 
 func (n *node) ListJobs(_ context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
+	if r.Msg.GetTask() == "rare" && r.Msg.GetAllowPartial() {
+		return answer(&apiv1.ListJobsResponse{NextPageToken: id})
+	}
 	switch r.Msg.GetText() {
 	case "part":
 		time.Sleep(listTimeout) // as long as a page goes on asking
@@ -562,6 +565,17 @@ func TestActions_HaveTheirControls(t *testing.T) {
 	for do := range actions {
 		if !seen[do] {
 			t.Errorf("no page has a button for %s", do)
+		}
+	}
+}
+
+func TestPages_DoNotTakeAPartialPageForTheEnd(t *testing.T) {
+	_, at := serve(t)
+	for _, page := range []string{"jobs?task=rare", "tasktype?name=rare"} {
+		_, body := get(t, at+page)
+		continues := strings.Contains(body, "Older jobs may match") && strings.Contains(body, "after="+id)
+		if !continues || strings.Contains(body, "No matching jobs") || strings.Contains(body, "No jobs are stored") {
+			t.Errorf("%s: %s", page, body)
 		}
 	}
 }

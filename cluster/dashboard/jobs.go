@@ -23,11 +23,18 @@ var (
 
 // countsView is a row of links to the jobs of a filter, by state.
 type countsView struct {
-	Tabs    []tab
-	Counted bool // see filter.countable
-	Partial bool
-	Groups  []*apiv1.JobCounts
-	total   *apiv1.JobCounts
+	Tabs               []tab
+	Counted            bool // see filter.countable
+	Partial            bool
+	OnlySuccessPartial bool // no other jobs are missing
+	Groups             []*apiv1.JobCounts
+	total              *apiv1.JobCounts
+}
+
+// AtLeast reports whether a tab's count may be too low.
+func (v *countsView) AtLeast(t tab) bool {
+	hasSuccessful := t.Title == "All" || t.Title == format.State("SUCCESS") || t.Title == format.State("COMPENSATING")
+	return v.Partial && (hasSuccessful || !v.OnlySuccessPartial)
 }
 
 // counts counts the jobs of a filter by state, and in groups unless by is "".
@@ -46,6 +53,7 @@ func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsVie
 			return nil, err
 		}
 		v.total, v.Groups, v.Partial = res.GetTotal(), res.GetGroups(), res.GetPartial()
+		v.OnlySuccessPartial = res.GetOnlySuccessPartial()
 	}
 	v.Tabs = []tab{{Title: "All", Href: f.Address("jobs", "state", ""), Count: v.total.GetJobs(), Here: f.State == ""}}
 	for _, s := range jobStates {
@@ -65,6 +73,7 @@ type jobsView struct {
 	filter
 	jobList
 	Rows     []jobRow
+	Search   *unfinishedSearch // nil for a text search, which has its own summary
 	Counts   *countsView
 	Bulks    []string // actions that apply to all jobs of the filter
 	Selected []string // actions that apply to some job on this page
@@ -79,6 +88,9 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (a
 	}
 	if v.Counts, err = d.counts(ctx, v.filter, ""); err != nil {
 		return nil, err
+	}
+	if v.Text == "" || v.ByAttribute() {
+		v.Search = v.unfinished(v.filter)
 	}
 	v.Rows = d.jobRows(ctx, v.Jobs)
 	for _, do := range bulkOrder {
@@ -119,7 +131,8 @@ const (
 type jobList struct {
 	Jobs     []*apiv1.JobStatus
 	Next     string // token of the next page; "" if there is none
-	Searched uint64 // number of jobs examined
+	Searched uint64 // number of jobs that a text search examined
+	TimedOut bool   // the page is not full, but older jobs may match
 }
 
 // Back returns the creation time of the oldest job that an unfinished search reached, or 0 if the
@@ -132,6 +145,20 @@ func (f jobList) Back() int64 {
 	return int64(id.Time())
 }
 
+// unfinishedSearch says how far a search got before it timed out, and where it continues.
+type unfinishedSearch struct {
+	BackMS int64
+	Href   string
+}
+
+// unfinished returns nil unless the search has timed out.
+func (f jobList) unfinished(of filter) *unfinishedSearch {
+	if !f.TimedOut {
+		return nil
+	}
+	return &unfinishedSearch{BackMS: f.Back(), Href: of.Address("jobs", "after", f.Next)}
+}
+
 // find lists up to limit jobs after a page token ("" starts at the newest). It returns a partial
 // list after timeout.
 func (d *dashboard) find(ctx context.Context, f filter, after string, limit int, timeout time.Duration) (jobList, error) {
@@ -140,6 +167,14 @@ func (d *dashboard) find(ctx context.Context, f filter, after string, limit int,
 		return jobList{}, err
 	}
 	q.PageToken = after
+	q.AllowPartial = true
+	return d.list(ctx, q, limit, timeout)
+}
+
+// list follows the pages of a request until it has limit jobs, or timeout has passed.
+func (d *dashboard) list(
+	ctx context.Context, q *apiv1.ListJobsRequest, limit int, timeout time.Duration,
+) (jobList, error) {
 	q.Consistency = stale
 	q.WithInput = limit <= maxRows
 	var all jobList
@@ -154,6 +189,7 @@ func (d *dashboard) find(ctx context.Context, f filter, after string, limit int,
 		all.Next = res.GetNextPageToken()
 		q.PageToken = all.Next
 		if all.Next == "" || len(all.Jobs) == limit || time.Now().After(end) {
+			all.TimedOut = all.Next != "" && len(all.Jobs) < limit
 			return all, nil
 		}
 	}

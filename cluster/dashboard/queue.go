@@ -31,6 +31,7 @@ type workload struct {
 	Recent  *apiv1.HistoryPoint // the last ten minutes
 	Retries *retriesView
 	Jobs    []jobRow
+	Search  *unfinishedSearch
 	Workers lines[*apiv1.Worker]
 	Limits  []limitRow
 }
@@ -62,6 +63,7 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 		return nil, err
 	}
 	v.Jobs = d.jobRows(ctx, jobs.Jobs)
+	v.Search = jobs.unfinished(f)
 	workers, err := d.listWorkers(ctx, f.Namespace)
 	if err != nil {
 		return nil, err

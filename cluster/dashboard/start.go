@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	maxSuggestions = 200         // task names, and workflow names, that the form suggests
-	suggestionJobs = 1000        // newest jobs whose workflows are suggested
-	lastJobTimeout = time.Second // for finding a workflow's last job
+	maxSuggestions = 200                    // task names, and workflow names, that the form suggests
+	suggestionJobs = 1000                   // newest jobs whose workflows are suggested
+	lastJobTimeout = 700 * time.Millisecond // for finding a workflow's last job
 )
 
 // startView is the form for a new job, prefilled from the last job of its workflow.
 type startView struct {
 	Form             url.Values // the prefilled values
 	Like             *apiv1.JobStatus
-	Cut              bool // the input of Like is too large for a form
+	Search           *unfinishedSearch // for Like
+	Cut              bool              // the input of Like is too large for a form
 	Tasks, Workflows []string
 }
 
@@ -40,10 +41,12 @@ func (d *dashboard) start(ctx context.Context, q url.Values, _ *pageState) (any,
 		}
 		v.Like = job
 	case name != "":
-		last, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", 1, lastJobTimeout)
+		f := filter{Namespace: ns, Workflow: name}
+		last, err := d.find(ctx, f, "", 1, lastJobTimeout)
 		if err != nil {
 			return nil, err
 		}
+		v.Search = last.unfinished(f)
 		if len(last.Jobs) > 0 {
 			v.Like = last.Jobs[0]
 		}

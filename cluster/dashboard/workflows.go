@@ -19,6 +19,7 @@ type workflowView struct {
 	*apiv1.Workflow
 	Drawing *drawing.Drawing // nil if the graph is too large
 	Jobs    []jobRow
+	Search  *unfinishedSearch
 	// Of those jobs. The durations are of the successful ones.
 	Succeeded, Failed   int
 	MedianMS, LongestMS int64
@@ -43,9 +44,11 @@ func (d *dashboard) workflow(ctx context.Context, q url.Values, state *pageState
 	if err != nil {
 		return nil, err
 	}
-	recent, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", maxRows, lastJobTimeout)
+	f := filter{Namespace: ns, Workflow: name}
+	recent, err := d.find(ctx, f, "", maxRows, lastJobTimeout)
 	v := &workflowView{Workflow: res.GetWorkflow(), Drawing: drawing.Draw(jobtree.OfGraph(graph))}
 	v.Jobs = d.jobRows(ctx, recent.Jobs)
+	v.Search = recent.unfinished(f)
 	var durations []int64
 	for _, j := range v.Jobs {
 		switch j.GetState() {

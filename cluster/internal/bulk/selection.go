@@ -84,6 +84,8 @@ func checkFilter(namespace string, f *apiv1.ListJobsRequest) error {
 		return invalid("the search text is blank, which would select nearly every job")
 	case f.GetPageSize() != 0 || f.GetPageToken() != "":
 		return invalid("a bulk operation affects all matching jobs, so its filter takes no page_size or page_token")
+	case f.GetAllowPartial():
+		return invalid("a bulk operation affects all matching jobs, so its filter takes no allow_partial")
 	}
 	for name, value := range f.GetWhere() {
 		if value == "" {
@@ -101,16 +103,24 @@ func (s *Selection) scan(
 ) (next fsm.JobID, err error) {
 	began := time.Now()
 	scanned := 0
-	err = v.Summarizer().Candidates(after, func(c fsm.Candidate) bool {
-		exhausted := scanned == maxScanJobs || scanned > 0 && time.Since(began) > maxScanTime
-		if exhausted || s.matches(c) && !s.followsAncestor(c) && !f(c, s.choose(c)) {
-			next = after
-			return false
-		}
+	scan := s.query.JobScan()
+	scan.After = after
+	scan.OldestFirst = true
+	scan.Over = func() bool {
 		scanned++
-		after = c.ID
-		return true
+		return scanned == maxScanJobs || time.Since(began) > maxScanTime
+	}
+	declined := false
+	next, err = v.Summarizer().Scan(scan, func(c fsm.Candidate) bool {
+		declined = s.matches(c) && !s.followsAncestor(c) && !f(c, s.choose(c))
+		if !declined {
+			after = c.ID
+		}
+		return !declined
 	})
+	if declined {
+		return after, err
+	}
 	return next, err
 }
 

@@ -21,8 +21,9 @@ func (w *world) check(t *testing.T, x *Index, job, queue, want string) fsm.Activ
 		t.Fatalf("job %s: got %q, %v; want %q", job, got, err, want)
 	}
 	for other := fsm.ActivityPaused; other <= fsm.ActivityScheduled; other++ {
-		ids, _, _, err := x.candidates(NewMatcher(w.M, Filter{Namespace: "default", Queue: queue, Activity: other}),
-			fsm.JobID{}, 100, (*Matcher).selectsTimeless)
+		q := NewMatcher(w.M, Filter{Namespace: "default", Queue: queue, Activity: other})
+		found, err := x.candidates(t.Context(), q, fsm.JobID{}, 100, q.selectsTimeless)
+		ids := found.IDs
 		if err != nil || slices.Contains(ids, id) != (other == a.Activity) {
 			t.Fatalf("job %s is %s, and the index has %v under %s (%v)", job, a.Activity, ids, other, err)
 		}
@@ -66,7 +67,7 @@ func TestActivity_OfWorkflows(t *testing.T) {
 	grants = run("map", "[1,2]", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	w.Apply(fsmtest.Failure(grants[0], "boom", false))
 	w.check(t, x, "map", "", "STARTED: step m: 1 running, 0 done")
-	if ids, _, _ := x.Retrying("default", "", "t", 10); !slices.Equal(ids, []fsm.JobID{fsmtest.JobID("map")}) {
+	if ids, _, _ := x.Retrying(t.Context(), "default", "", "t", 10); !slices.Equal(ids, []fsm.JobID{fsmtest.JobID("map")}) {
 		t.Errorf("retrying: %v", ids)
 	}
 	w.Apply(fsmtest.Complete(grants[1], "1"))

@@ -2,6 +2,7 @@ package jobindex
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -43,6 +44,8 @@ type Counts struct {
 	Total   Count
 	Groups  []*Count // those with the most unfinished jobs first
 	Partial bool     // older jobs are missing, or there were more than maxTracked groups
+	// OnlySuccessPartial says that all of the missing jobs are in SUCCESS.
+	OnlySuccessPartial bool
 }
 
 // cell is one counter that a job adds to.
@@ -51,22 +54,46 @@ type cell struct {
 	activity fsm.Activity
 }
 
+// growForCount grows the table for up to countTime: by the newest jobs, then by all that have not
+// succeeded, and then by the rest.
+func (t *table) growForCount(ctx context.Context, v *fsm.View) error {
+	if _, err := t.grow(v, &t.all); err != nil {
+		return err
+	}
+	extents := []*extent{&t.unsuccessful, &t.all}
+	if time.Now().Before(t.restUntil) { // a page with several counts waits for successful jobs only once
+		extents = extents[:1]
+	}
+	for end := time.Now().Add(countTime); len(extents) > 0 && ctx.Err() == nil; {
+		if time.Now().After(end) {
+			t.restUntil = time.Now().Add(countTime)
+			break
+		}
+		grew, err := t.grow(v, extents[0])
+		if err != nil {
+			return err
+		}
+		if !grew {
+			extents = extents[1:]
+		}
+	}
+	return ctx.Err()
+}
+
 // Count counts the jobs that a filter selects.
-func (x *Index) Count(f Filter, by GroupBy) (*Counts, error) {
+func (x *Index) Count(ctx context.Context, f Filter, by GroupBy) (*Counts, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	t, v, err := x.open()
+	t, v, err := x.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for grew, end := true, time.Now().Add(countTime); grew && time.Now().Before(end); {
-		grew, err = t.grow(v)
-	}
-	if err = cmp.Or(err, v.Close()); err != nil {
+	if err = cmp.Or(t.growForCount(ctx, v), v.Close()); err != nil {
 		return nil, err
 	}
 	q := NewMatcher(t.m, f)
-	counts, groups := &Counts{Partial: !t.whole}, map[string]*Count{}
+	counts := &Counts{Partial: !t.all.whole, OnlySuccessPartial: !t.all.whole && t.unsuccessful.whole}
+	groups := map[string]*Count{}
 	cells := verdicts[[]cell]{t: t, q: q, byKey: by == ByPartition, judge: func(s *fsm.Summary) []cell {
 		if !q.selectsTimeless(s) {
 			return nil
@@ -82,6 +109,7 @@ func (x *Index) Count(f Filter, by GroupBy) (*Counts, error) {
 			}
 			if groups[name] == nil && len(groups) == maxTracked {
 				counts.Partial = true
+				counts.OnlySuccessPartial = false
 				continue
 			} else if groups[name] == nil {
 				groups[name] = &Count{Name: name}

@@ -28,6 +28,22 @@ const (
 	Active        // any time from the job's creation to its end
 )
 
+var (
+	unfinishedStates   = []fsm.JobState{fsm.JobRunning, fsm.JobPaused}
+	unsuccessfulStates = []fsm.JobState{fsm.JobRunning, fsm.JobPaused, fsm.JobFailure, fsm.JobCanceled}
+)
+
+// states returns the states that a selected job can have, or nil if those include SUCCESS.
+func (f *Filter) states() []fsm.JobState {
+	switch {
+	case f.State != 0 && f.State != fsm.JobSuccess:
+		return []fsm.JobState{f.State}
+	case f.Activity != 0 && f.Activity != fsm.ActivityCompensating: // a successful job can be compensated
+		return unfinishedStates
+	}
+	return nil
+}
+
 func (f *Filter) inTime(createdMS, finishedMS int64) bool {
 	first, last := createdMS, createdMS
 	switch {

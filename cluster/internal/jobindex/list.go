@@ -1,6 +1,7 @@
 package jobindex
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -11,90 +12,92 @@ import (
 // full by then.
 const scanFirst = 2000
 
-// List returns up to limit jobs older than the given ID (zero: start at the newest), newest first,
-// and the ID after which the next page begins, or zero. The jobs match the filter in v.
-func (x *Index) List(v *fsm.View, f Filter, after fsm.JobID, limit int) (ids []fsm.JobID, next fsm.JobID, err error) {
+// List fills a page with the jobs that match a filter in v.
+func (x *Index) List(ctx context.Context, v *fsm.View, f Filter, p *Page) error {
+	defer p.trim()
 	q, z := NewMatcher(x.machine(), f), v.Summarizer()
-	// scan reads up to n jobs from the state, or all if n is negative, and reports whether the list
-	// is done.
-	scan := func(n int) (done bool, err error) {
-		err = z.Each(after, func(s *fsm.Summary) bool {
-			if q.Selects(s) {
-				ids = append(ids, s.ID)
-			}
-			after, n = s.ID, n-1
-			return n != 0 && len(ids) <= limit
-		})
-		return n != 0 || len(ids) > limit, err
+	keep := func(c fsm.Candidate) bool { return q.Selects(c.Summary()) }
+	scan := fsm.JobScan{Filter: fsm.JobFilter{Namespace: f.Namespace, Workflow: f.Workflow}, States: f.states()}
+	if err := p.scan(v, scan, x.scanFirst, keep); err != nil {
+		return err
 	}
-	done, err := scan(x.scanFirst)
-	for !done && err == nil {
-		var found []fsm.JobID
-		var end bool
-		if found, after, end, err = x.candidates(q, after, limit+1-len(ids), (*Matcher).selectsTimeless); err != nil {
-			break
+	for !p.done() {
+		found, err := x.candidates(ctx, q, p.Next, p.limit+1-len(p.IDs), q.selectsTimeless)
+		if err != nil {
+			return err
 		}
-		for _, id := range found { // the index may be newer than v
-			if s, err := z.Of(id); err == nil && q.Selects(s) {
-				ids = append(ids, id)
+		if found.Next == p.Next { // the table does not reach this far
+			return p.scan(v, scan, -1, keep)
+		}
+		p.Next = found.Next
+		for _, id := range found.IDs { // the index may be newer than v
+			if kept, err := z.Test(id, keep); kept {
+				p.IDs = append(p.IDs, id)
 			} else if err != nil && !errors.Is(err, fsm.ErrNotFound) {
-				return nil, next, err
+				return err
 			}
 		}
-		done = len(ids) > limit || end && after.IsZero()
-		if !done && end {
-			done, err = scan(-1)
-		}
 	}
-	if len(ids) > limit {
-		ids, next = ids[:limit], ids[limit-1]
-	}
-	return ids, next, err
+	return nil
 }
 
 // Retrying returns the newest jobs of a namespace that have a task in RETRY, at most limit of them.
 // queue and task narrow that down unless they are empty. partial: there may be more.
-func (x *Index) Retrying(namespace, queue, task string, limit int) (ids []fsm.JobID, partial bool, err error) {
-	q := NewMatcher(x.machine(), Filter{Namespace: namespace, Queue: queue, Task: task})
-	ids, last, _, err := x.candidates(q, fsm.JobID{}, limit, func(q *Matcher, s *fsm.Summary) bool {
+func (x *Index) Retrying(
+	ctx context.Context, namespace, queue, task string, limit int,
+) (ids []fsm.JobID, partial bool, err error) {
+	q := NewMatcher(x.machine(), Filter{Namespace: namespace, State: fsm.JobRunning, Queue: queue, Task: task})
+	retrying := func(s *fsm.Summary) bool {
 		return s.Namespace == namespace && slices.ContainsFunc(s.Doing, func(d fsm.StepActivity) bool {
 			return d.Activity == fsm.ActivityRetry && q.selectsRoute(d.Route)
 		})
-	})
-	return ids, !last.IsZero(), err
+	}
+	for after := (fsm.JobID{}); ; {
+		found, err := x.candidates(ctx, q, after, limit-len(ids), retrying)
+		ids = append(ids, found.IDs...)
+		if err != nil || found.Next.IsZero() || found.Next == after || len(ids) == limit {
+			return ids, !found.Next.IsZero(), err
+		}
+		after = found.Next
+	}
 }
 
-// candidates returns up to n matching jobs whose IDs are below after, and the last ID that it
-// looked at. end reports that the index is exhausted. In that case, last is zero if the index holds
-// every job.
-func (x *Index) candidates(q *Matcher, after fsm.JobID, n int,
-	selects func(*Matcher, *fsm.Summary) bool) (ids []fsm.JobID, last fsm.JobID, end bool, err error) {
+// candidates returns up to n matching jobs from the table whose IDs are below after. It grows the
+// table at most once, so that other queries get their turns. Next is after if it made no progress.
+func (x *Index) candidates(
+	ctx context.Context, q *Matcher, after fsm.JobID, n int, selects func(*fsm.Summary) bool,
+) (found Page, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	t, v, err := x.open()
+	t, v, err := x.open(ctx)
 	if err != nil {
-		return nil, last, false, err
+		return found, err
 	}
 	defer v.Close()
-	verdicts := verdicts[bool]{t: t, q: q, judge: func(s *fsm.Summary) bool { return selects(q, s) }}
-	for last = after; ; {
-		t.descend(last, func(e entry) bool {
-			last = e.id
-			if q.inTime(e.createdMS, e.finishedMS) && verdicts.of(&e) {
-				ids = append(ids, e.id)
-			}
-			return len(ids) < n
-		})
-		if len(ids) == n {
-			return ids, last, false, nil
-		}
-		if grew, err := t.grow(v); !grew {
-			if t.whole {
-				last = fsm.JobID{}
-			}
-			return ids, last, true, err
+	held := &t.all
+	if q.states() != nil {
+		held = &t.unsuccessful
+	}
+	if !held.extendsBelow(after) {
+		if _, err := t.grow(v, held); err != nil || !held.extendsBelow(after) {
+			return Page{Next: after}, err
 		}
 	}
+	found.Next = held.floor
+	verdicts := verdicts[bool]{t: t, q: q, judge: selects}
+	t.descend(after, func(e entry) bool {
+		if !held.covers(e.id) {
+			return false
+		}
+		if q.inTime(e.createdMS, e.finishedMS) && verdicts.of(&e) {
+			found.IDs = append(found.IDs, e.id)
+		}
+		return len(found.IDs) < n
+	})
+	if len(found.IDs) == n {
+		found.Next = found.IDs[n-1]
+	}
+	return found, nil
 }
 
 // verdicts calls judge once for each class, or for each class and fairness key where that matters.

@@ -117,6 +117,25 @@ func (q *Query) Empty() bool {
 
 func (q *Query) byError() bool { return q.error != nil || q.fingerprint != 0 }
 
+// JobScan returns a scan of the jobs that match Stored and are in a state that the query allows.
+func (q *Query) JobScan() fsm.JobScan {
+	s := fsm.JobScan{Filter: q.Stored, States: q.states()}
+	switch {
+	case s.States != nil:
+	case q.Stored.Scheduled:
+		s.States = unfinishedStates
+	case q.byError():
+		s.States = unsuccessfulStates
+	}
+	return s
+}
+
+// Scan fills a page without an index. It ignores the search text.
+func (q *Query) Scan(v *fsm.View, p *Page) error {
+	defer p.trim()
+	return p.scan(v, q.JobScan(), -1, q.Keeps)
+}
+
 // Keeps applies all conditions but Stored and the search text, which lists evaluate first.
 func (q *Query) Keeps(c fsm.Candidate) bool {
 	return q.Selects(c.Summary()) && (!q.byError() || c.HasError(q.fingerprint, q.error.matches))

@@ -1,8 +1,10 @@
 package jobindex
 
 import (
+	"context"
 	"encoding/binary"
 	"slices"
+	"time"
 	"unique"
 
 	"github.com/google/btree"
@@ -13,7 +15,7 @@ import (
 const (
 	// entryBytes is the estimated memory use of one entry, including its share of the B-tree.
 	entryBytes = 72
-	// growBy is how many jobs one call of grow adds at most. Between calls, the caller checks
+	// growBy is how many jobs one call of grow reads at most. Between calls, the caller checks
 	// whether its deadline has passed or its page is full.
 	growBy = 4096
 )
@@ -49,16 +51,37 @@ func (e *entry) partition() string {
 	return e.key.Value()
 }
 
-// table holds every job whose ID is at least floor.
+// extent is a range of IDs that starts at the newest. The zero value is empty.
+type extent struct {
+	floor fsm.JobID // its lowest ID; zero if it is empty or whole
+	whole bool
+}
+
+func (e *extent) covers(id fsm.JobID) bool {
+	inRange := !e.floor.IsZero() && !less(entry{id: id}, entry{id: e.floor})
+	return e.whole || inRange
+}
+
+// extendsBelow reports whether a list that continues after an ID (zero: starts) is in the extent.
+func (e *extent) extendsBelow(after fsm.JobID) bool {
+	if after.IsZero() {
+		return *e != extent{}
+	}
+	return e.covers(after) && after != e.floor
+}
+
+// table holds the newest jobs, and beyond them those that are not in SUCCESS.
 type table struct {
 	m       *fsm.Machine
 	feed    *fsm.Feed
 	entries *btree.BTreeG[entry]
-	floor   fsm.JobID // zero: the table has no job yet
-	whole   bool      // there is no job below floor
 	classes classes
 	keyed   int // bytes of fairness keys, counted as if none were shared
 	room    int
+
+	// Invariant: unsuccessful includes all.
+	all, unsuccessful extent
+	restUntil         time.Time // see growForCount
 }
 
 // less compares IDs as numbers, because a scan from an ID calls it for every entry.
@@ -72,8 +95,11 @@ func less(a, b entry) bool {
 func (t *table) bytes() int { return t.entries.Len()*entryBytes + t.keyed + t.classes.bytes }
 
 // open returns a table that is up to date, and a view that is at least as new. The caller holds mu
-// and closes the view.
-func (x *Index) open() (*table, *fsm.View, error) {
+// and closes the view. The view does not stop with ctx, because other queries share what it reads.
+func (x *Index) open(ctx context.Context) (*table, *fsm.View, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, nil, err
+	}
 	x.touch()
 	m := x.machine()
 	var changed []fsm.JobID
@@ -102,11 +128,14 @@ func (x *Index) open() (*table, *fsm.View, error) {
 
 // update rereads jobs that have changed. Those below the floor are read when the table gets there.
 func (t *table) update(v *fsm.View, changed []fsm.JobID) error {
-	if !t.whole {
-		changed = slices.DeleteFunc(changed, func(id fsm.JobID) bool { return t.floor.IsZero() || compare(id, t.floor) < 0 })
-	}
+	changed = slices.DeleteFunc(changed, func(id fsm.JobID) bool { return !t.unsuccessful.covers(id) })
 	slices.SortFunc(changed, compare)
-	return v.Summarizer().These(slices.Compact(changed), t.put)
+	return v.Summarizer().These(slices.Compact(changed), func(id fsm.JobID, s *fsm.Summary) {
+		if s != nil && s.State == fsm.JobSuccess && !t.all.covers(id) {
+			s = nil
+		}
+		t.put(id, s)
+	})
 }
 
 // put stores a job, or removes it if s is nil.
@@ -125,21 +154,37 @@ func (t *table) put(id fsm.JobID, s *fsm.Summary) {
 	t.keyed -= len(old.partition())
 }
 
-// grow adds older jobs, and reports false if there are none or there is no room.
-func (t *table) grow(v *fsm.View) (grew bool, err error) {
-	if t.whole || t.bytes() >= t.room {
+// grow adds older jobs to t.all or t.unsuccessful, and reports false if there are none or there is
+// no room.
+func (t *table) grow(v *fsm.View, e *extent) (grew bool, err error) {
+	scan := fsm.JobScan{After: e.floor}
+	room := t.room
+	if e == &t.unsuccessful {
+		scan.States = unsuccessfulStates
+	} else if !t.unsuccessful.whole {
+		room -= room / 4 // successful jobs must not crowd out the others
+	}
+	if e.whole || t.bytes() >= room {
 		return false, nil
 	}
-	left, stopped := growBy, false
-	err = v.Summarizer().Each(t.floor, func(s *fsm.Summary) bool {
-		t.put(s.ID, s)
-		t.floor = s.ID
+	left := growBy
+	scan.Over = func() bool {
 		left--
-		stopped = left == 0 || t.bytes() >= t.room
-		return !stopped
+		return left == 0 || t.bytes() >= room
+	}
+	floor, err := v.Summarizer().Scan(scan, func(c fsm.Candidate) bool {
+		t.put(c.ID, c.Summary())
+		return true
 	})
-	t.whole = err == nil && !stopped
-	return err == nil, err
+	if err != nil {
+		t.feed.Close() // the table has jobs beyond its extents, so the next query must start over
+		return false, err
+	}
+	*e = extent{floor: floor, whole: floor.IsZero()}
+	if !t.unsuccessful.covers(floor) {
+		t.unsuccessful = *e
+	}
+	return true, nil
 }
 
 // descend calls f for the entries below after (zero: all), newest first, until f returns false.

@@ -131,11 +131,11 @@ func (w *world) list(t *testing.T, x *Index, f Filter, limit int) (all []fsm.Job
 	v := w.M.View()
 	defer v.Close()
 	for after := (fsm.JobID{}); ; {
-		ids, next, err := x.List(v, f, after, limit)
-		if err != nil {
+		p := NewPage(after, limit, false)
+		if err := x.List(t.Context(), v, f, p); err != nil {
 			t.Fatal(err)
 		}
-		if all, after = append(all, ids...), next; next.IsZero() {
+		if all, after = append(all, p.IDs...), p.Next; after.IsZero() {
 			return all
 		}
 	}
@@ -154,6 +154,9 @@ func TestIndex_AgreesWithTheHistoryOfTheJobs(t *testing.T) {
 		for range 25 {
 			w.step(t, r)
 		}
+		if round%3 == 1 {
+			w.indexRareKeys(t)
+		}
 		// A machine has one feed, so each switch between the indexes also ends that of the other.
 		x := []*Index{whole, small}[round/8%2]
 		if round == 20 {
@@ -162,7 +165,7 @@ func TestIndex_AgreesWithTheHistoryOfTheJobs(t *testing.T) {
 		}
 		for _, f := range []Filter{{}, {Queue: "idle"}, {Task: "b", Partition: "x"}, {Errors: true}, {SinceMS: w.Wall() - 60}} {
 			f.Namespace = "default"
-			counts, err := x.Count(f, ByPartition)
+			counts, err := x.Count(t.Context(), f, ByPartition)
 			if err != nil || counts.Partial && x == whole {
 				t.Fatalf("round %d: %+v, %v", round, counts, err)
 			}
@@ -185,7 +188,8 @@ func TestIndex_AgreesWithTheHistoryOfTheJobs(t *testing.T) {
 				for _, g := range counts.Groups {
 					inGroups += count(g)
 				}
-				if got := count(&counts.Total); !counts.Partial && (got != len(want) || inGroups != got) {
+				exact := !counts.Partial || counts.OnlySuccessPartial && f.states() != nil
+				if got := count(&counts.Total); exact && (got != len(want) || inGroups != got) {
 					t.Fatalf("round %d, %+v: counted %d, and %d in groups, want %d", round, f, got, inGroups, len(want))
 				}
 			}
@@ -254,7 +258,7 @@ func TestIndex_Speed(t *testing.T) {
 	measure("queue", 10, func() int { return len(w.list(t, x, Filter{Namespace: "default", Queue: "rare"}, 50)) })
 	measure("state", 0, func() int { return len(w.list(t, x, Filter{Namespace: "default", Activity: fsm.ActivityRetry}, 50)) })
 	measure("count", *manyJobs, func() int {
-		counts, err := x.Count(Filter{Namespace: "default"}, ByQueue)
+		counts, err := x.Count(t.Context(), Filter{Namespace: "default"}, ByQueue)
 		if err != nil {
 			t.Fatal(err)
 		}

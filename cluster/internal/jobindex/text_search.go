@@ -21,6 +21,8 @@ const (
 	// minRebuildAge is the age below which a text table is not rebuilt.
 	minRebuildAge     = 10 * time.Second
 	rebuildCostFactor = 20 // a table also lasts this many times its build time, so rebuilding uses at most 5% of a core
+	// abandonAfter is how long a build continues without a search. The table then has fewer jobs.
+	abandonAfter = 5 * time.Second
 	// maxIDSkew is the tolerated skew between the clocks that generate job IDs. Because of it, a
 	// new job may have an older ID than the table's newest.
 	maxIDSkew = time.Second
@@ -34,6 +36,7 @@ type TextIndex struct {
 	open     func() *fsm.View
 	room     int           // bytes
 	building chan struct{} // closed when the running build ends; nil if none; guarded by mu
+	searched time.Time     // when the latest search began; guarded by mu
 }
 
 // NewText returns an empty text index. open returns a view of the node's current state.
@@ -155,8 +158,16 @@ func (s *search) selects(j *fsm.JobView) bool {
 // reports that the page is full or the deadline has passed.
 func (s *search) scan(after, until fsm.JobID) (done bool, err error) {
 	var failed error
-	err = s.v.EachKnown(after, func(k *fsm.Known) bool {
-		if !until.IsZero() && compare(k.ID, until) <= 0 {
+	var late, reached bool
+	read := 0
+	scan := fsm.JobScan{After: after, Filter: fsm.JobFilter{State: s.q.State}, Over: func() bool {
+		read++
+		late = read%256 == 0 && time.Now().After(s.deadline)
+		return late
+	}}
+	last, err := s.v.ScanKnown(scan, func(k *fsm.Known) bool {
+		reached = !until.IsZero() && compare(k.ID, until) <= 0
+		if reached {
 			return false
 		}
 		s.found.Searched++
@@ -167,11 +178,12 @@ func (s *search) scan(after, until fsm.JobID) (done bool, err error) {
 		if has && failed == nil {
 			done, failed = s.take(k.ID)
 		}
-		if !done && s.found.Searched%256 == 0 && time.Now().After(s.deadline) {
-			done, s.found.Next = true, k.ID
-		}
 		return !done && failed == nil
 	})
+	if late && !done && !reached {
+		s.found.Next = last
+		done = true
+	}
 	return done, cmp.Or(failed, err)
 }
 

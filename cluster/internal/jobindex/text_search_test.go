@@ -95,7 +95,7 @@ func TestFind_IsTheSameWithAndWithoutAnIndex(t *testing.T) {
 		t.Helper()
 		v := s.M.View()
 		defer v.Close()
-		x, err := buildTextTable(v, room)
+		x, err := buildTextTable(v, room, func() bool { return true })
 		if err != nil || x.whole != whole || (x.jobs == n) != whole || x.jobs == 0 {
 			t.Fatalf("with room for %d bytes the index has %d of %d jobs, %v", room, x.jobs, n, err)
 		}

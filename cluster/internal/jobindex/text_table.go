@@ -76,8 +76,9 @@ func (x *textTable) next(from int, text string) int {
 	return x.jobs
 }
 
-// buildTextTable reads the jobs of the state, newest first, up to room bytes.
-func buildTextTable(v *fsm.View, room int) (*textTable, error) {
+// buildTextTable reads the jobs of the state, newest first, up to room bytes. It asks after each
+// part whether the table is still wanted.
+func buildTextTable(v *fsm.View, room int, wanted func() bool) (*textTable, error) {
 	began := time.Now()
 	x := &textTable{whole: true, takenMS: began.UnixMilli()}
 	graphs := map[fsm.GraphHash]uint32{}
@@ -104,8 +105,9 @@ func buildTextTable(v *fsm.View, room int) (*textTable, error) {
 		p.jobs = append(p.jobs, textEntry{k.ID, graph, uint32(len(p.text))})
 		if len(p.jobs) == partJobs {
 			finishPart()
+			x.whole = wanted()
 		}
-		return true
+		return x.whole
 	})
 	finishPart()
 	x.built = time.Now()
@@ -121,6 +123,7 @@ func (f *TextIndex) table() *textTable {
 		f.rebuild()
 	}
 	f.touch()
+	f.searched = time.Now()
 	current, building := f.current, f.building
 	f.mu.Unlock()
 	if current != nil {
@@ -137,6 +140,12 @@ func (f *TextIndex) table() *textTable {
 	return f.current
 }
 
+func (f *TextIndex) wanted() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return time.Since(f.searched) < abandonAfter
+}
+
 // rebuild starts to build a table in the background, unless a build is running. The caller holds
 // mu.
 func (f *TextIndex) rebuild() {
@@ -146,7 +155,7 @@ func (f *TextIndex) rebuild() {
 	f.building = make(chan struct{})
 	go func() {
 		v := f.open()
-		table, err := buildTextTable(v, f.room)
+		table, err := buildTextTable(v, f.room, f.wanted)
 		_ = v.Close()
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -1,0 +1,109 @@
+package jobindex
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+func (w *world) indexRareKeys(t *testing.T) {
+	if err := w.M.Store.IndexRareKeys(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fullWorld has five failed jobs of task b, spread among about n successful ones of task a.
+func fullWorld(t *testing.T, n int) (*world, *Index) {
+	w := newWorld(t)
+	w.Apply(fsmtest.OpenWorker("w", 8, "a", "b"))
+	start := func(task string) fsm.Grant {
+		return w.Apply(submit(fsm.JobID(ulid.Make()), oneTask(t, "default", task), "")).Grants[0]
+	}
+	w.Apply(fsmtest.Complete(start("a"), "1"), fsmtest.Failure(start("b"), "no", true))
+	w.M.Settle()
+	err := fsmtest.CloneJobs(w.M.Store, n, func(i int) fsm.JobState {
+		if i%(n/4) == 0 {
+			return fsm.JobFailure
+		}
+		return fsm.JobSuccess
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Log = nil
+	x := New(func() *fsm.Machine { return w.M })
+	x.room = 200 * entryBytes
+	x.scanFirst = 3
+	return w, x
+}
+
+func TestCount_FindsAllFailedJobsWithoutReadingTheSuccessfulOnes(t *testing.T) {
+	var keys []uint64
+	for _, n := range []int{1000, 10_000} {
+		w, x := fullWorld(t, n)
+		w.indexRareKeys(t)
+		before := w.M.Store.KeysRead()
+		counts, err := x.Count(t.Context(), Filter{Namespace: "default"}, ByNothing)
+		if err != nil || counts.Total.States[fsm.JobFailure] != 5 || !counts.Partial || !counts.OnlySuccessPartial {
+			t.Fatalf("%d jobs: %+v, %v", n, counts, err)
+		}
+		keys = append(keys, w.M.Store.KeysRead()-before)
+		// The table now has old failed jobs, which must not hide the successful ones between them.
+		if got := len(w.list(t, x, Filter{Namespace: "default"}, 500)); got != n+2 {
+			t.Errorf("listed %d jobs, want %d", got, n+2)
+		}
+	}
+	if keys[0] == 0 || keys[1] > keys[0] {
+		t.Errorf("keys read: %v", keys)
+	}
+}
+
+func TestPage_PartialPagesAddUpToTheList(t *testing.T) {
+	w, x := fullWorld(t, 1000)
+	x.scanFirst = scanFirst
+	v := w.M.View()
+	defer v.Close()
+	q, err := ParseQuery(w.M, "default", &apiv1.ListJobsRequest{Task: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, fill := range map[string]func(*Page) error{
+		"index": func(p *Page) error { return x.List(t.Context(), v, q.Filter, p) },
+		"scan":  func(p *Page) error { return q.Scan(v, p) },
+	} {
+		whole := NewPage(fsm.JobID{}, 50, false)
+		if err := fill(whole); err != nil || len(whole.IDs) != 5 || !whole.deadline.IsZero() {
+			t.Fatalf("%s: %+v, %v", name, whole, err)
+		}
+		var got []fsm.JobID
+		pages := 0
+		for after := (fsm.JobID{}); pages == 0 || !after.IsZero(); pages++ {
+			p := NewPage(after, 50, true)
+			p.deadline = p.deadline.Add(-time.Hour)
+			if err := fill(p); err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, p.IDs...)
+			after = p.Next
+		}
+		if !slices.Equal(got, whole.IDs) || pages != 1+1000/jobsPerClockCheck {
+			t.Errorf("%s: %d pages with %v, want %v", name, pages, got, whole.IDs)
+		}
+	}
+}
+
+func TestTextTable_StopsGrowingWhenNobodySearches(t *testing.T) {
+	w, _ := fullWorld(t, partJobs+4)
+	v := w.M.View()
+	defer v.Close()
+	x, err := buildTextTable(v, maxBytes, NewText(nil).wanted)
+	if err != nil || x.whole || x.jobs != partJobs {
+		t.Errorf("%d jobs, whole: %v, %v", x.jobs, x.whole, err)
+	}
+}
