@@ -280,6 +280,15 @@ func deadlineError(ctx context.Context, last error, mayHaveHappened bool) error 
 		return cause // the caller gave up before any node could be at fault
 	case errors.Is(last, ErrOverloaded), errors.Is(last, ErrOutcomeUnknown), errors.Is(last, ErrNoLeader):
 		return fmt.Errorf("%w: %w", last, cause)
+	case errors.Is(last, context.DeadlineExceeded):
+		return fmt.Errorf("%w: %w: %w", slowNodeError{}, cause, last)
 	}
 	return fmt.Errorf("%w: %w: %w", ErrNoLeader, cause, last)
 }
+
+// slowNodeError matches ErrNoLeader, but does not claim that there is none: it may only be busy.
+type slowNodeError struct{}
+
+func (slowNodeError) Error() string { return "no leader responded in time" }
+
+func (slowNodeError) Unwrap() error { return ErrNoLeader }

@@ -63,7 +63,7 @@ func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 			res, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{
 				Namespace: c.cfg.Namespace, State: string(f.State), Workflow: f.Workflow, Scheduled: f.Scheduled,
 				Text: f.Text, Where: where, PartOf: f.PartOf, PageToken: token,
-				Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: created,
+				Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: created, AllowPartial: true,
 			}))
 			if err != nil {
 				return nil, "", err

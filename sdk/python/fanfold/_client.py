@@ -161,7 +161,23 @@ class Client:
         created = {f"{what}_ms": instant(at, what) for what, at in times.items() if at is not None}
         newer = {"queue": queue, "task": task, "partition": partition, "time": created}
         ask.update({key: value for key, value in newer.items() if value})  # older nodes reject them
-        return map(status_of, self._pages("ListJobs", ask, "jobs"))
+        return map(status_of, self._job_pages(ask))
+
+    def _job_pages(self, ask: dict[str, Any]) -> Iterator[dict[str, Any]]:
+        """Asks for partial pages, so that a long search does not time out."""
+        partial = {"allow_partial": True}
+        token = ""
+        while True:
+            try:
+                page = self._read("ListJobs", {**ask, **partial, "page_token": token})
+            except Invalid as e:
+                if not partial or "allow_partial" not in str(e):
+                    raise
+                partial = {}  # nodes up to 0.6 reject it, and any page may go to one
+                continue
+            yield from page.get("jobs", [])
+            if not (token := page.get("nextPageToken", "")):
+                return
 
     def get(self, job_id: str) -> JobStatus:
         """A job's status."""

@@ -4,6 +4,7 @@ import os
 import socket
 import unittest
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 from fanfold import (
     Client, Error, Exists, Invalid, JobCanceled, NotEnded, NotFound, OutcomeUnknown, Retry, Task, TooLarge, Unavailable, WaitOver, Workflow, new_id,
@@ -19,6 +20,14 @@ class ClientTest(unittest.TestCase):
         first = self.client.submit("idle", {"n": 1}, key="once")
         again = self.client.submit("idle", {"n": 1}, key="once")
         self.assertEqual((first.id, False, True), (again.id, first.existing, again.existing))
+
+    def test_a_list_continues_after_an_empty_page_also_on_an_older_node(self) -> None:
+        job = self.client.call("GetJob", {"id": self.client.submit("idle").id})["job"]
+        pages = [{"nextPageToken": "t"}, Invalid('unknown field "allow_partial"'), {"jobs": [job]}]
+        with mock.patch.object(self.client, "_read", side_effect=pages) as read:
+            self.assertEqual([job["id"]], [found.id for found in self.client.jobs()])
+        asked = [(call.args[1].get("allow_partial"), call.args[1]["page_token"]) for call in read.call_args_list]
+        self.assertEqual([(True, ""), (True, "t"), (None, "t")], asked)
 
     def test_what_waits_has_not_ended(self):
         job = self.client.submit("idle", delay=timedelta(hours=1), headers={"tenant": "a\nb"}, priority=0)

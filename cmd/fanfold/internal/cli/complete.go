@@ -43,7 +43,7 @@ func (a *App) completeFrom(ask func(ctx context.Context, client *apiclient.Clien
 func (a *App) CompleteJob() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
-			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
+			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100, AllowPartial: true})
 		for _, j := range answer.GetJobs() {
 			about := j.GetWorkflow() + " " + glance.State(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
 			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.OneLine(about)))
@@ -112,7 +112,7 @@ func (a *App) CompleteSignal() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		const maxWorkflows = 20
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
-			&apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
+			&apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100, AllowPartial: true})
 		workflows, names := map[string]bool{}, map[string]bool{}
 		for _, j := range answer.GetJobs() {
 			if workflows[j.GetWorkflow()] || len(workflows) == maxWorkflows {

@@ -181,7 +181,7 @@ func awaitNode(ctx context.Context, a *cli.App, client *apiclient.Client, by str
 		case err != nil && (ctx.Err() != nil || !apiclient.Passing(err)):
 			return err
 		case err != nil:
-			report("no node is reachable; retrying")
+			report("cannot get the cluster's status; retrying")
 		case node == nil:
 			report("waiting for %s to join: start it with `fanfold server --id ID --data DIR --join %s`, using addresses "+
 				"that the other nodes can reach%s",

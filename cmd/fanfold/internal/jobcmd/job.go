@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func jobCmd(a *cli.App) *cobra.Command {
@@ -52,8 +51,11 @@ func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id s
 		return id, nil // a full ID, or an invalid one that the API will reject
 	}
 	begin := strings.ToUpper(id)
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{
+	request := &apiv1.ListJobsRequest{
 		Namespace: namespace, PageSize: 2, PageToken: begin + strings.Repeat("Z", idLength-len(begin)),
+	}
+	answer, err := client.ListJobs(ctx, request, func(found *apiv1.ListJobsResponse) bool {
+		return strings.HasPrefix(found.GetNextPageToken(), begin)
 	})
 	if err != nil {
 		return "", err

@@ -5,15 +5,16 @@ import (
 	"context"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func jobListCmd(a *cli.App) *cobra.Command {
@@ -41,7 +42,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 			if err := filter.parse(); err != nil {
 				return err
 			}
-			answer, err := listJobs(cmd.Context(), client, request)
+			answer, err := listJobs(cmd.Context(), client, request, a.Bars())
 			if err != nil {
 				return err
 			}
@@ -77,23 +78,23 @@ func activityText(a *apiv1.Activity) string {
 	return text
 }
 
-// listJobs returns one page of jobs. A node answers a text search before it has scanned all jobs,
-// so the call is repeated until the page is full or the scan is complete.
-func listJobs(ctx context.Context, client *apiclient.Client, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
-	limit, all := int(q.GetPageSize()), new(apiv1.ListJobsResponse)
-	for {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, q)
-		if err != nil {
-			return nil, err
-		}
-		answer.Jobs = append(all.GetJobs(), answer.GetJobs()...)
-		answer.Searched += all.GetSearched()
-		all = answer
-		if q.GetText() == "" || all.GetNextPageToken() == "" || len(all.GetJobs()) >= limit {
-			return all, nil
-		}
-		q.PageToken, q.PageSize = all.GetNextPageToken(), uint32(limit-len(all.GetJobs()))
+// listJobs returns one page of jobs. Unless show is nil, it shows how far a long search has got.
+func listJobs(
+	ctx context.Context, client *apiclient.Client, q *apiv1.ListJobsRequest, show func(...progress.Bar),
+) (*apiv1.ListJobsResponse, error) {
+	if show != nil {
+		defer show()
 	}
+	return client.ListJobs(ctx, q, func(found *apiv1.ListJobsResponse) bool {
+		if reached, err := ulid.ParseStrict(found.GetNextPageToken()); show != nil && err == nil {
+			const label = "found"
+			show(progress.Bar{
+				Label: label, LabelWidth: len(label), Done: uint64(len(found.GetJobs())), Total: uint64(q.GetPageSize()),
+				State: "searching jobs from " + output.Age(int64(reached.Time()), time.Now()) + " ago",
+			})
+		}
+		return true
+	})
 }
 
 // jobDuration formats how long a job ran, or has been running.

@@ -93,7 +93,8 @@ func queuedElsewhere(ctx context.Context, client *apiclient.Client, name *apiv1.
 func eachQueued(ctx context.Context, client *apiclient.Client, name *apiv1.QueueName, workflow string, visit func(*apiv1.JobStatus) error) error {
 	// One pass over the running jobs, because a rate limit moves jobs between PENDING and THROTTLED.
 	request := &apiv1.ListJobsRequest{
-		Namespace: name.GetNamespace(), Queue: name.GetQueue(), Workflow: workflow, State: "RUNNING", PageSize: previewPageSize,
+		Namespace: name.GetNamespace(), Queue: name.GetQueue(), Workflow: workflow, State: "RUNNING",
+		PageSize: previewPageSize, AllowPartial: true,
 	}
 	for {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, request)
