@@ -316,6 +316,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.watchTokens(background) })
 	back.Go(func() error { return n.flushPeriodically(background) })
 	back.Go(func() error { return n.disk.Run(background) })
+	back.Go(func() error { return n.indexRareKeys(background) })
 	back.Go(func() error { return n.recordHistory(background) })
 	back.Go(func() error { return n.catchUpAfterStart(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })

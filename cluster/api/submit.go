@@ -316,7 +316,7 @@ func (s *server) warningsFor(j *apiv1.Job) (notes []string) {
 	}
 	graph := j.GetGraph()
 	if len(graph) == 0 {
-		w, _ := withView(s, workflowRequest(j), s.currentWorkflow)
+		w, _ := withView(context.Background(), s, workflowRequest(j), s.currentWorkflow)
 		graph = w.GetGraph()
 	}
 	if d := s.host.Machine().Declarations(); d.Any() {
