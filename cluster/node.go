@@ -267,6 +267,7 @@ func (n *Node) openState() error {
 	options := fsm.Options{
 		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, OpenTables: n.cfg.plan().Tables,
 		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
+		LazyExpiry:     n.cfg.Calm == nil, // tests under virtual time can rely on the exact moment
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident, ConfirmIncidents: n.confirmIncidents,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(started) }, Background: func(read func()) { go read() },
