@@ -63,7 +63,9 @@ func (o *callState) set(last error, unknown, trying bool) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.last, o.unknown, o.trying = last, unknown, trying
+	o.last = last
+	o.unknown = o.unknown || unknown // a try can also repeat itself; see markUnknown
+	o.trying = trying
 }
 
 // leave withdraws a submission whose caller has given up, unless a try is in flight. unknown
