@@ -107,6 +107,11 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 		config.logf(t, "warning: the faults %s never fired, because their runs took another course",
 			someOf(covered.unreached))
 	}
+	for _, skipped := range config.skip {
+		if path, _, hasPath := strings.Cut(skipped, ":"); hasPath && !explored[path] {
+			config.logf(t, "warning: SkipFaults names the step %s, which no run has reached", path)
+		}
+	}
 	config.logf(t, "%s", covered.verdict(config))
 	return nil
 }
@@ -167,6 +172,10 @@ func runScenario[In, Out any](
 			return
 		}
 		s.warnOfUnfired(t)
+		for _, workflow := range r.failed {
+			s.logf(t, "warning: a handler submits the job %s, which fails without any fault", workflow)
+			covered.gaps["the job "+workflow+" fails without any fault"] = true
+		}
 		if r.err != nil {
 			s.logf(t, "warning: the job fails without any fault, so what follows its failure is untested: %v", r.err)
 			covered.gaps["the job fails without any fault"] = true
@@ -188,12 +197,16 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 	slices.SortFunc(p.reached, func(a, b point) int { return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.path, b.path)) })
 	for _, at := range p.reached {
 		if explored[at.path] && len(p.schedule) >= max(s.depth, 1) {
+			// After a stall alone the job succeeds, so the late request would never follow its compensation.
+			overtakes := at.path == p.stalledInSaga && len(p.schedule) == 1
+			if overtakes && s.tries(at, "cancel") {
+				schedules = append(schedules, append(slices.Clip(p.schedule), at.String()+":cancel"))
+			}
 			continue
 		}
 		explored[at.path] = true
 		for _, kind := range kinds {
-			skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
-			if at.admits(kind) && !skipped {
+			if s.tries(at, kind) {
 				schedules = append(schedules, append(slices.Clip(p.schedule), at.String()+":"+kind))
 			}
 		}
@@ -201,11 +214,17 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 	return schedules
 }
 
+// tries reports whether a kind of fault is explored at a point.
+func (s *script) tries(at point, kind string) bool {
+	skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
+	return at.admits(kind) && !skipped
+}
+
 // Thorough adds three kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].
 //
 //   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
 //     finished without it. Its context is still live, unless the task must not overlap, as in a
-//     saga. Compensations get this fault too.
+//     saga. A further run then also cancels the job. Compensations get this fault too.
 //   - lost-response: the handler runs, the attempt fails, and the job is canceled in the backoff.
 //   - lost-ack: a job that a handler submits with [sdk.ClientOf] is stored, but the answer is
 //     withheld until the call gives up, for at most a minute. The point is written step@submit.

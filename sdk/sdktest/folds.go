@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -143,6 +144,9 @@ func (f *foldSample) regroup(t *testing.T) ([]byte, error) {
 			return other, err
 		}
 	}
+	if !slices.ContainsFunc(f.items, func(item json.RawMessage) bool { return !bytes.Equal(item, f.items[0]) }) {
+		return nil, errors.New("all its items are equal, which would hide a mean")
+	}
 	return nil, nil
 }
 
@@ -192,13 +196,22 @@ func similar(a, b any) bool {
 }
 
 func similarNumbers(a, b json.Number) bool {
-	const relative, absolute = 1e-5, 1e-9 // enough for float32, and for a sum that cancels to zero
+	const absolute = 1e-9 // for a sum that cancels to zero
 	if !strings.ContainsAny(string(a+b), ".eE") {
 		return a == b
 	}
 	x, _ := a.Float64()
 	y, _ := b.Float64()
+	relative := 1e-11
+	if mayBeFloat32(x) && mayBeFloat32(y) {
+		relative = 1e-5
+	}
 	return a == b || math.Abs(x-y) <= absolute+relative*math.Abs(x)
+}
+
+// mayBeFloat32 reports whether a float32 is written with the same digits as x.
+func mayBeFloat32(x float64) bool {
+	return strconv.FormatFloat(x, 'e', -1, 32) == strconv.FormatFloat(x, 'e', -1, 64)
 }
 
 func sortedByText(list []any) []any {

@@ -97,6 +97,7 @@ func (h *harness) stall(ctx context.Context, host string, f fault, run replay.St
 	defer cancel(nil)
 	if linked.Attempts.Exclusive(ctx) {
 		cancel(sdk.ErrLeaseLost)
+		h.script.plan.noteStallInSaga(f.path)
 	}
 	ctx, stop := untilLeaseIsLost(ctx, h.script.pace.stale)
 	defer stop()

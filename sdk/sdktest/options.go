@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Option configures [Run], [Try] and [Explore]. Different options may be given in any order.
@@ -45,6 +47,8 @@ type countdown struct {
 	n    int // as given
 	left int
 	err  error
+	// stepless says that the attempt that lost its lease is of a function, and has run no step.
+	stepless atomic.Bool
 }
 
 func newScript(opts []Option) *script {
@@ -104,7 +108,7 @@ func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 // expired lease, and the cluster must reject it. The worker's other tasks lose their leases too.
 //
 // A durable function runs until it must record something, so its next step runs twice. Use [Explore]
-// to reach its other steps. If there is no nth attempt, the run logs a warning.
+// to reach its other steps. If there is no nth attempt, or it runs no step, the run logs a warning.
 func LoseLease[In, Out any](task *sdk.Task[In, Out], nth int) Option {
 	return func(s *script) {
 		addNamed(s, task)
@@ -145,11 +149,14 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 func (h *harness) injectOptions(host string) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		lose, failure := h.script.attempt(sdk.Info(ctx).Task)
-		if lose {
+		if lose != nil {
 			defer h.disconnect(host)()
 			lost, stop := untilLeaseIsLost(ctx, h.script.pace.lease)
 			defer stop()
 			ctx = lost
+			if h.tasks[lose.task].Function {
+				ctx = lose.watchSteps(ctx)
+			}
 		}
 		if failure != nil {
 			return nil, failure.err
@@ -158,14 +165,27 @@ func (h *harness) injectOptions(host string) sdk.Interceptor {
 	}
 }
 
+// watchSteps sets stepless until the attempt runs a step that may have an effect.
+func (c *countdown) watchSteps(ctx context.Context) context.Context {
+	c.stepless.Store(true)
+	return replay.WithStepInterceptor(ctx, func(ctx context.Context, _ string, next replay.StepFunc) ([]byte, error) {
+		if step, _ := replay.StepOf(ctx); !step.Pure {
+			c.stepless.Store(false)
+		}
+		return next(ctx)
+	})
+}
+
 // attempt counts an attempt of a task and returns its faults.
-func (s *script) attempt(task string) (lose bool, failure *countdown) {
+func (s *script) attempt(task string) (lose, failure *countdown) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.lostLeases {
 		if c.task == task {
 			c.left--
-			lose = lose || c.left == 0
+			if c.left == 0 {
+				lose = c
+			}
 		}
 	}
 	for i := len(s.failures) - 1; i >= 0; i-- {
@@ -186,6 +206,10 @@ func (s *script) warnOfUnfired(t *testing.T) {
 		if c.n < 1 || c.left > 0 {
 			s.logf(t, "warning: LoseLease(%s, %d) never fired: attempts count from 1, and the task had %d",
 				c.task, c.n, c.n-c.left)
+		}
+		if c.stepless.Load() {
+			s.logf(t, "warning: LoseLease(%s, %d) repeated no step, because the function had to record something "+
+				"else first: use Explore", c.task, c.n)
 		}
 	}
 	for _, c := range s.failures {

@@ -70,6 +70,8 @@ type plan struct {
 	redrive   bool
 	runs      map[work]int
 	effective []fault
+	// stalledInSaga is the path of a stalled attempt that a compensation may overtake, or "".
+	stalledInSaga string
 }
 
 // fault is what happens at a point. Its kind is "" if nothing does.
@@ -116,6 +118,12 @@ func (p *plan) noteEffect(f fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.effective = append(p.effective, f)
+}
+
+func (p *plan) noteStallInSaga(path string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stalledInSaga = path
 }
 
 // tookEffect reports whether all faults have done so.

@@ -86,6 +86,7 @@ type result[Out any] struct {
 	finished   []finishedRun
 	folds      []*foldSample
 	unfinished []string // workflows of the jobs that handlers have submitted
+	failed     []string // workflows of such jobs that have failed in a run without faults
 }
 
 // execute runs one job, within script.enter.
@@ -140,6 +141,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 		}
 		if s.plan != nil {
 			r.unfinished = h.finishFaults(ctx)
+			r.failed = h.failedFollowUps(ctx)
 		}
 		r.folds = h.completeFolds(ctx)
 	}

@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -70,4 +71,19 @@ func (h *harness) runningJobs(ctx context.Context) (workflows []string, lastStar
 		}
 	}
 	return workflows, time.UnixMilli(lastMS)
+}
+
+// failedFollowUps returns the workflows of the failed jobs that handlers have submitted, in a run
+// without faults. Such a job has no effect, so a check could not see its duplicates.
+func (h *harness) failedFollowUps(ctx context.Context) (workflows []string) {
+	if !h.script.baseline {
+		return nil
+	}
+	for job, err := range h.client.List(ctx, sdk.JobFilter{State: sdk.Failure}) {
+		if err == nil && job.GetId() != h.root && job.GetPartOf()+job.GetUndoOf() == "" {
+			workflows = append(workflows, job.GetWorkflow())
+		}
+	}
+	slices.Sort(workflows)
+	return slices.Compact(workflows)
 }

@@ -275,4 +275,64 @@ func TestThorough_WarnsOfAFoldThatDependsOnItsGrouping(t *testing.T) {
 		wantLogged(t, log, true, "fold mean depends on its grouping")
 		wantLogged(t, log, false, "fold add", "fold length")
 	}
+	var equal, timestamps string
+	sdktest.Run(t, flow, []float64{6, 6, 6}, sdktest.Thorough(), sdktest.LogTo(&equal))
+	wantLogged(t, equal, true, "fold mean was not checked: all its items are equal")
+	sdktest.Run(t, flow, []float64{1.8e9, 1.8e9 + 600, 1.8e9 + 7201}, sdktest.Thorough(), sdktest.LogTo(&timestamps))
+	wantLogged(t, timestamps, true, "fold mean depends on its grouping")
+}
+
+func TestThorough_FindsARefundThatDoesNotVoidItsKey(t *testing.T) {
+	testrun.Slow(t)
+	for _, voids := range []bool{false, true} {
+		found := sdktest.TryExplore(t, kitSaga, 0, func() sdktest.Scenario[int] {
+			var charged, void atomic.Bool
+			pay := func(context.Context, int) (int, error) {
+				charged.Store(!void.Load())
+				return 1, nil
+			}
+			refund := func(context.Context, sdk.Undo[int, int]) (int, error) {
+				charged.Store(false)
+				void.Store(voids)
+				return 0, nil
+			}
+			handlers := sdktest.Register(kitPay.Bind(pay), kitUndo.Bind(refund), kitMail.Bind(attemptNumber))
+			return sdktest.Scenario[int]{Options: []sdktest.Option{handlers}, Check: func(_ int, err error) error {
+				if charged.Load() && err != nil {
+					return errors.New("the charge stays")
+				}
+				return nil
+			}}
+		}, sdktest.Thorough(), sdktest.SkipFaults("crash", "retry", "redrive"))
+		if (found == nil) != voids {
+			t.Errorf("the refund voids its key: %v; found %v", voids, found)
+		}
+	}
+}
+
+func TestExplore_WarnsOfAFailingFollowUpAndAnUnknownStep(t *testing.T) {
+	var log string
+	pay := sdktest.Fake(kitPay, func(ctx context.Context, _ int) (int, error) {
+		_, err := kitMail.Submit(ctx, sdk.ClientOf(ctx), 0)
+		return 0, err
+	})
+	mail := sdktest.Fake(kitMail, func(context.Context, int) (int, error) { return 0, sdk.Permanent(errors.New("no")) })
+	skip := sdktest.SkipFaults("stall", "lost-response", "lost-ack", "pay:fail", "typo:fail")
+	sdktest.Explore(t, kitPay, 0, anyOutcome, pay, mail, sdktest.Thorough(), skipBasicFaults, skip, sdktest.LogTo(&log))
+	wantLogged(t, log, true, "held under.*the job kit.mail fails without any fault", "names the step typo")
+	wantLogged(t, log, false, "names the step pay")
+}
+
+func TestLoseLease_WarnsIfAFunctionRepeatsNoStep(t *testing.T) {
+	f := durable.Define("f", func(ctx context.Context, readsClock bool) (int, error) {
+		if readsClock {
+			durable.Now(ctx)
+		}
+		return durable.Step(ctx, "charge", func(context.Context) (int, error) { return 0, nil })
+	})
+	for _, readsClock := range []bool{false, true} {
+		var log string
+		sdktest.Run(t, f, readsClock, sdktest.LoseLease(f, 1), sdktest.LogTo(&log))
+		wantLogged(t, log, readsClock, "repeated no step")
+	}
 }
