@@ -101,7 +101,7 @@ func (s *server) listRetries(
 	if err != nil {
 		return nil, err
 	}
-	ids, partial, err := s.jobs.Retrying(ctx, ns, q.GetQueue(), q.GetTask(), maxRetriesRead)
+	ids, partial, err := s.jobs.Retrying(ctx, v, ns, q.GetQueue(), q.GetTask(), maxRetriesRead)
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,10 @@ func TestActivity_OfWorkflows(t *testing.T) {
 	grants = run("map", "[1,2]", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	w.Apply(fsmtest.Failure(grants[0], "boom", false))
 	w.check(t, x, "map", "", "STARTED: step m: 1 running, 0 done")
-	if ids, _, _ := x.Retrying(t.Context(), "default", "", "t", 10); !slices.Equal(ids, []fsm.JobID{fsmtest.JobID("map")}) {
+	view := w.M.View()
+	defer view.Close()
+	ids, _, _ := x.Retrying(t.Context(), view, "default", "", "t", 10)
+	if !slices.Equal(ids, []fsm.JobID{fsmtest.JobID("map")}) {
 		t.Errorf("retrying: %v", ids)
 	}
 	w.Apply(fsmtest.Complete(grants[1], "1"))

@@ -12,6 +12,9 @@ import (
 // full by then.
 const scanFirst = 2000
 
+// maxRetryingScan is how many running jobs Retrying reads from the state before it builds an index.
+const maxRetryingScan = 20_000
+
 // List fills a page with the jobs that match a filter in v.
 func (x *Index) List(ctx context.Context, v *fsm.View, f Filter, p *Page) error {
 	defer p.trim()
@@ -44,7 +47,7 @@ func (x *Index) List(ctx context.Context, v *fsm.View, f Filter, p *Page) error 
 // Retrying returns the newest jobs of a namespace that have a task in RETRY, at most limit of them.
 // queue and task narrow that down unless they are empty. partial: there may be more.
 func (x *Index) Retrying(
-	ctx context.Context, namespace, queue, task string, limit int,
+	ctx context.Context, v *fsm.View, namespace, queue, task string, limit int,
 ) (ids []fsm.JobID, partial bool, err error) {
 	q := NewMatcher(x.machine(), Filter{Namespace: namespace, State: fsm.JobRunning, Queue: queue, Task: task})
 	retrying := func(s *fsm.Summary) bool {
@@ -57,6 +60,14 @@ func (x *Index) Retrying(
 		ids = append(ids, found.IDs...)
 		if err != nil || found.Next.IsZero() || found.Next == after || len(ids) == limit {
 			return ids, !found.Next.IsZero(), err
+		}
+		if after.IsZero() { // the table would also load all failed jobs, which may be far more
+			rest := NewPage(found.Next, limit-len(ids), false)
+			keep := func(c fsm.Candidate) bool { return retrying(c.Summary()) }
+			if err := rest.scan(v, fsm.JobScan{States: q.states()}, maxRetryingScan, keep); err != nil || rest.done() {
+				rest.trim()
+				return append(ids, rest.IDs...), !rest.Next.IsZero(), err
+			}
 		}
 		after = found.Next
 	}

@@ -98,6 +98,19 @@ func TestPage_PartialPagesAddUpToTheList(t *testing.T) {
 	}
 }
 
+func TestRetrying_FindsJobsBeyondTheTable(t *testing.T) {
+	w, x := fullWorld(t, 4)
+	x.room = 1
+	oldest := fsm.JobID{15: 1}
+	w.Apply(fsmtest.Failure(w.Apply(submit(oldest, oneTask(t, "default", "a"), "")).Grants[0], "no", false))
+	v := w.M.View()
+	defer v.Close()
+	ids, partial, err := x.Retrying(t.Context(), v, "default", "", "", 10)
+	if !slices.Equal(ids, []fsm.JobID{oldest}) || partial || err != nil {
+		t.Errorf("got %v, partial: %v, %v", ids, partial, err)
+	}
+}
+
 func TestTextTable_StopsGrowingWhenNobodySearches(t *testing.T) {
 	w, _ := fullWorld(t, partJobs+4)
 	v := w.M.View()

@@ -130,6 +130,17 @@ func TestIndex_EverySnapshotFindsItsRareKeys(t *testing.T) {
 	}
 }
 
+func TestIndex_SkipsDenseSegmentsOfOtherStates(t *testing.T) {
+	m := newModel(3 * segmentKeys)
+	m.set(0, len(m.keys), record.JobCanceled)
+	m.set(0, 3, record.JobFailure)
+	err := m.Refresh(m.scan)
+	visited := len(m.visited(Span{m.keys[0], m.end}, record.JobFailure, m.clock.Load(), true))
+	if err != nil || visited != segmentKeys {
+		t.Errorf("%d visits, %v", visited, err)
+	}
+}
+
 func TestIndex_StaysSmallWhileJobsRunAndExpire(t *testing.T) {
 	const retained, jobs = 10_000, 60_000
 	for _, backlog := range []int{100, 2000} {
