@@ -18,8 +18,8 @@ type Page struct {
 	deadline time.Time // zero: none
 }
 
-// NewPage returns a page for up to limit jobs after an ID (zero: start at the newest). If partial is
-// set, the search ends after searchTimeout, so that the page may be short although Next is set.
+// NewPage returns a page for up to limit jobs after an ID (zero: start at the newest). If partial
+// is set, the search ends after searchTimeout, so the page may be short although Next is set.
 func NewPage(after fsm.JobID, limit int, partial bool) *Page {
 	p := &Page{Next: after, limit: limit}
 	if partial {

@@ -89,7 +89,8 @@ func listJobs(
 		if reached, err := ulid.ParseStrict(found.GetNextPageToken()); show != nil && err == nil {
 			const label = "found"
 			show(progress.Bar{
-				Label: label, LabelWidth: len(label), Done: uint64(len(found.GetJobs())), Total: uint64(q.GetPageSize()),
+				Label: label, LabelWidth: len(label),
+				Done: uint64(len(found.GetJobs())), Total: uint64(q.GetPageSize()),
 				State: "searching jobs from " + output.Age(int64(reached.Time()), time.Now()) + " ago",
 			})
 		}
