@@ -19,8 +19,8 @@ type JobScan struct {
 	// States, unless it is empty, restricts the scan further. If it or the filter rules out SUCCESS,
 	// the scan's cost does not depend on the number of successful jobs.
 	States []record.JobState
-	// Over, unless it is nil, is called after each job that was read, matching or not. The scan stops
-	// when it returns true.
+	// Over, unless it is nil, is called after each job that was read, matching or not. The scan
+	// stops when it returns true.
 	Over func() bool
 }
 
@@ -68,7 +68,7 @@ func (v View) prefilter(s *JobScan) func(encoded []byte) bool {
 	f := &s.Filter
 	var parts [][]byte // of the job's options, which its record contains
 	if f.Where != nil {
-		for name, value := range *f.Where { // Order-independent: all must match.
+		for name, value := range *f.Where {
 			if value != "" { // that matches a job without the attribute
 				parts = append(parts, []byte(value), []byte(name))
 			}
