@@ -83,6 +83,10 @@ func (r *run) listUnsuccessful(m *fsm.Machine) error {
 			case j.State == fsm.JobFailure && j.PartOf.IsZero():
 				if whole, _ := v.Job(j.ID); whole != nil && whole.Error != nil {
 					text += fmt.Sprintf(": %.300s", whole.Error.Err.GetMessage())
+					if r.App != nil && whole.Error.Err.GetType() == "fanfold.Interrupted" {
+						r.interrupted = append(r.interrupted, j.ID.String())
+						continue
+					}
 				}
 				r.report.Failed = append(r.report.Failed, text)
 			case !j.State.Ended() && (r.settled.IsZero() || j.CreatedMS < r.settled.UnixMilli()):

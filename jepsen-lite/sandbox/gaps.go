@@ -21,15 +21,21 @@ func (r *run) whyInconclusive(completions []time.Duration) []string {
 	afterFirstFault := func(at time.Duration) bool { return at > faults[0].Begin }
 	// An application may consist of schedules, but they do not stand in for a load that is broken.
 	idleLoad := r.App.Load != "" && !r.covered.Requested && len(r.covered.Missed(coverage.Ran)) > 0
-	undisturbed := r.covered.Total(coverage.Repeated).Missed() && r.covered.Total(coverage.Stalled).Count == 0
+	repeated := r.covered.Total(coverage.Repeated)
+	disturbed := repeated.Count + r.covered.Total(coverage.Stalled).Count
+	if !repeated.Applies { // all tasks run at most once
+		disturbed += len(r.interrupted) + len(r.submissions.Lost)
+	}
 	switch {
 	case len(faults) == 0:
 		return []string{"no fault was injected: increase --time"}
 	case idleLoad:
 		return []string{"the load submitted no job to the cluster in FANFOLD_ADDR" + advice}
+	case len(completions) == 0 && r.covered.Total(coverage.Ran).Count > 0:
+		return []string{"tasks ran, but none succeeded: see the workers' logs"}
 	case !slices.ContainsFunc(completions, afterFirstFault):
 		return []string{"no task finished after the first fault" + advice}
-	case undisturbed:
+	case disturbed == 0:
 		return []string{"no task was repeated or stalled" + advice}
 	}
 	return nil
@@ -59,10 +65,12 @@ func (r *run) gaps() []string {
 
 // addRowGaps names what the aimed faults spare, and the holds that do not fail the run.
 func (r *run) addRowGaps(all *gapList) {
-	var once, exclusive, held []string
+	var once, exclusive, held, failing []string
 	for _, row := range r.covered.Rows {
 		switch {
 		case row.Ran.Count == 0:
+		case !row.Succeeded:
+			failing = append(failing, row.Name())
 		case !row.Repeated.Applies:
 			once = append(once, row.Task)
 		case !row.Stalled.Applies:
@@ -74,8 +82,10 @@ func (r *run) addRowGaps(all *gapList) {
 			held = append(held, h.Task)
 		}
 	}
+	all.addNames("never succeeded", failing)
 	all.addNames("held for a panic", held)
-	all.addNames("at most once, so not disturbed", slices.Compact(once))
+	all.addNames("at most once, so no aimed faults", slices.Compact(once))
+	all.addNames("at-most-once jobs that failed because their worker was stopped", r.interrupted)
 	all.addNames("must not overlap, so not stalled", slices.Compact(exclusive))
 	if r.App.Workers == 1 {
 		all.add("one worker leaves nowhere to move a job")
@@ -86,7 +96,8 @@ func (r *run) addSubmissionGaps(all *gapList) {
 	lost := r.submissions.Lost
 	if len(lost) == 0 {
 		if r.report.Acknowledged > 0 {
-			all.add("no acknowledgment was lost (the load must submit until it is stopped)")
+			all.add("no acknowledgment was lost (that needs a submission after a third of --time " +
+				"that cannot be from a running task)")
 		}
 		return
 	}
@@ -114,12 +125,12 @@ func (r *run) addFaultGaps(all *gapList) {
 		all.add("%d of %d process faults came after the work had ended", idle, len(faults))
 	}
 	var missed []string
-	for _, kind := range r.kinds {
+	for _, kind := range []string{killFault, deployFault, freezeFault} { // those of nodes test Fanfold
 		tookEffect := func(f evidence.Fault) bool {
-			return f.Nemesis == kind.Name && (f.Nemesis != freezeFault || f.Effect != "")
+			return f.Nemesis == kind && (f.Nemesis != freezeFault || f.Effect != "")
 		}
 		if !slices.ContainsFunc(faults, tookEffect) {
-			missed = append(missed, kind.Name)
+			missed = append(missed, kind)
 		}
 	}
 	all.addNames("not reached, or too short to take effect", missed)

@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
-	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
@@ -22,17 +21,18 @@ var (
 
 // completeRun returns a run without gaps.
 func completeRun() *run {
-	r := &run{start: time.Now(), kinds: []nemesis.Nemesis{{Name: "deploy"}, {Name: freezeFault}}}
+	r := &run{start: time.Now()}
 	r.site = new(site.Site)
 	r.App = &Application{Load: "load", Check: "check", Time: time.Minute, AllowFailed: true, AllowUnfinished: true}
 	r.report = Report{Acknowledged: 1, Duration: 22 * time.Second}
 	r.evidence.Faults = []evidence.Fault{
-		{Nemesis: "deploy", Begin: time.Second},
+		{Nemesis: killFault, Begin: time.Second},
+		{Nemesis: deployFault, Begin: time.Second},
 		{Nemesis: freezeFault, Begin: 2 * time.Second, End: 19 * time.Second},
 	}
 	r.submissions.Lost = []aim.Submission{{Begin: r.start, End: r.start.Add(aim.MaxWithheld)}}
 	r.covered = &coverage.Table{
-		Rows:            []*coverage.Row{{Task: "pay", Ran: seen, Repeated: seen, Stalled: seen}},
+		Rows:            []*coverage.Row{{Task: "pay", Succeeded: true, Ran: seen, Repeated: seen, Stalled: seen}},
 		Requested:       true,
 		LastUnscheduled: r.start.Add(time.Minute),
 		LastScheduled:   r.start.Add(time.Minute),
@@ -49,10 +49,11 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 		gaps + "no --check":                             func(r *run, _ *coverage.Row) { r.App.Check = "" },
 		gaps + "no acknowledgment was lost":             func(r *run, _ *coverage.Row) { r.submissions.Lost = nil },
 		gaps + "never repeated: pay":                    func(_ *run, pay *coverage.Row) { pay.Repeated = missed },
+		gaps + "never succeeded: pay":                   func(_ *run, pay *coverage.Row) { pay.Succeeded = false },
 		gaps + "must not overlap, so not stalled: pay": func(_ *run, pay *coverage.Row) {
 			pay.Stalled = coverage.Cell{}
 		},
-		gaps + "2 of 2 process faults came after the work": func(r *run, _ *coverage.Row) {
+		gaps + "3 of 3 process faults came after the work": func(r *run, _ *coverage.Row) {
 			r.covered.LastUnscheduled = r.start
 		},
 		gaps + "not reached, or too short to take effect: freeze-worker": func(r *run, _ *coverage.Row) {

@@ -55,9 +55,9 @@ type run struct {
 	evidence       evidence.Evidence
 	exits, checked evidence.Verdict
 	settled        time.Time // later jobs have had no time to finish
-	kinds          []nemesis.Nemesis
-	endedEarly     bool // before Application.Time
-	loadGaveUp     bool // it has exited on a lost acknowledgment
+	interrupted    []string  // at-most-once jobs that a fault has ended, as it must
+	endedEarly     bool      // before Application.Time
+	loadGaveUp     bool      // it has exited on a lost acknowledgment
 	submissions    aim.Submissions
 	covered        *coverage.Table
 }
@@ -111,7 +111,6 @@ func (r *run) injectFaults(ctx context.Context) error {
 	pause := time.Second
 	if r.App != nil {
 		kinds, err = r.applicationFaults()
-		r.kinds = kinds
 		pause /= 2
 	}
 	if err != nil {

@@ -95,7 +95,8 @@ func (r *run) figures() []report.Figure {
 	}
 	return []report.Figure{
 		figure("jobs acknowledged", found.Acknowledged, fmt.Sprintf("%d of them lost", len(found.Lost)), len(found.Lost) > 0),
-		figure("jobs failed", len(found.Failed), "not counting child jobs", !r.App.AllowFailed),
+		figure("jobs failed", len(found.Failed), "not counting child jobs or at-most-once interruptions",
+			!r.App.AllowFailed),
 		figure("jobs unfinished", len(found.Unfinished), "when the run ended", !r.App.AllowUnfinished),
 		figure("tasks repeated", repeated, "ran again after a success, steps included", false),
 		figure("acks withheld", len(withheld), strings.Join(withheld, ", "), false),

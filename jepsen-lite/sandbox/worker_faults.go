@@ -15,7 +15,11 @@ import (
 // freezeTime exceeds the default lease, so that a worker wakes up with tasks that others have taken.
 const freezeTime = 17 * time.Second
 
-const freezeFault = "freeze-worker"
+const (
+	killFault   = "kill-worker"
+	deployFault = "deploy"
+	freezeFault = "freeze-worker"
+)
 
 type healFunc = func(context.Context) (effect string, err error)
 
@@ -27,8 +31,8 @@ func (r *run) applicationFaults() ([]nemesis.Nemesis, error) {
 		return nil, err
 	}
 	return []nemesis.Nemesis{
-		nodes[0], {Name: "kill-worker", Least: 300 * time.Millisecond, Most: 2 * time.Second, Strike: r.killWorker},
-		nodes[1], {Name: "deploy", Most: time.Second, Strike: r.deploy},
+		nodes[0], {Name: killFault, Least: 300 * time.Millisecond, Most: 2 * time.Second, Strike: r.killWorker},
+		nodes[1], {Name: deployFault, Most: time.Second, Strike: r.deploy},
 		nodes[2], {Name: freezeFault, Least: freezeTime, Most: freezeTime + time.Second, Strike: r.freezeWorker},
 		nodes[3], nodes[4],
 	}, nil

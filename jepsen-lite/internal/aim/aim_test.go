@@ -150,6 +150,22 @@ func TestStall_TheOldAttemptRunsLastAndCostsNoAttempt(t *testing.T) {
 	}
 }
 
+func TestInterruption_CancelsARunningHandlerAndCostsNoAttempt(t *testing.T) {
+	w := newWorld(t, plan{})
+	w.tallies["task"] = map[point]*tally{{step: "task"}: {evictions: slices.Index(rotation, interruption)}}
+	interrupted := make(chan struct{})
+	task := sdk.NewTask("task", func(ctx context.Context, _ int) (int, error) {
+		select {
+		case <-ctx.Done():
+			close(interrupted)
+		case <-interrupted:
+		}
+		return 0, ctx.Err()
+	}, oneAttempt, sdk.Timeout(unawareTime)) // before any other stall is revoked
+	w.startWorkers(task)
+	w.finish(task)
+}
+
 func TestSaga_IsMovedButNotStalled(t *testing.T) {
 	w := newWorld(t, plan{})
 	undo := w.task("undo")

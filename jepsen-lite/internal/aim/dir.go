@@ -114,10 +114,10 @@ func (d Dir) Submissions() (all Submissions) {
 		case json.Unmarshal(line, &s) != nil:
 		case s.Outwaited:
 			all.Outwaited = append(all.Outwaited, s.Workflow)
-		case s.Job == "":
-			all.External = append(all.External, s.Workflow)
-		default:
+		case s.Job != "":
 			all.Lost = append(all.Lost, s)
+		case !slices.Contains(all.External, s.Workflow):
+			all.External = append(all.External, s.Workflow)
 		}
 	}
 	return all

@@ -23,10 +23,13 @@ const (
 	move
 	overlappingStall // both attempts run the step at once
 	longStall        // for jobs with slow steps; a failover often ends it first
+	interruption     // the old attempt starts first, and is canceled in mid-step
 )
 
 // rotation is the order of the faults at a point. A stall is first, because it also moves the job.
-var rotation = []fault{lateStall, move, overlappingStall, longStall, move}
+var rotation = []fault{
+	lateStall, move, overlappingStall, interruption, longStall, interruption, lateStall, overlappingStall,
+}
 
 // write is a journal write after which its function continues.
 type write struct {
@@ -40,7 +43,10 @@ func (in *Injector) Incoming(cmds []*fsmpb.Command, fences []fsm.Fence) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for i, c := range cmds {
-		if in.stalls[fences[i]] != nil {
+		if s := in.stalls[fences[i]]; s != nil {
+			if !s.delivered.IsZero() {
+				remember(in.durations, s.name, time.Since(s.delivered))
+			}
 			in.endStall(fences[i])
 			continue
 		}
@@ -105,16 +111,21 @@ func (b outbox) choose(task fsm.TaskRef, entry string) fault {
 		return noFault
 	}
 	t.passes++
-	if t.passes > 1 && b.draw(min(t.passes, oneIn/2)) != 0 {
+	if t.passes > 1 && b.draw(min(t.passes, evictOneIn)) != 0 {
 		return noFault
 	}
 	t.evicted = time.Now()
 	t.evictions++
-	return rotation[(t.evictions-1)%len(rotation)]
+	kind := rotation[(t.evictions-1)%len(rotation)]
+	if kind == interruption {
+		remember(b.interrupted, task, true)
+	}
+	return kind
 }
 
 func (b outbox) disturbGrants(ctx context.Context, grants []fsm.Grant) (kept []fsm.Grant, err error) {
 	for _, g := range grants {
+		b.giveHeadStart(ctx, g.Task)
 		kind := b.choose(g.Task, lastEntry(&g))
 		if kind == noFault {
 			kept = append(kept, g)

@@ -18,8 +18,9 @@ import (
 const Flag = "aim"
 
 const (
-	// oneIn is the share of a step's runs that get each fault in the long run.
-	oneIn = 20
+	// In the long run, these shares of a step's runs are repeated, and get one of the other faults.
+	repeatOneIn = 20
+	evictOneIn  = 6
 	// evictionPause limits the stalls and moves at one point. Each delays a worker's other messages
 	// by a commit.
 	evictionPause = 200 * time.Millisecond
@@ -35,14 +36,15 @@ type Injector struct {
 	draw func(n int) int // a random number below n
 
 	mu          sync.Mutex // guards what follows
-	term        uint64     // of tallies
 	tallies     map[string]map[point]*tally
 	graphs      map[string]*dag.Graph
 	writes      map[fsm.Fence]write  // those that are not answered yet
 	lastSession map[fsm.JobID]uint64 // where the job's latest step ran
 	stalls      map[fsm.Fence]*stall
-	wakeUps     map[uint64]*time.Timer // by session
-	considered  map[string]time.Time   // when a submission of the workflow was last a candidate
+	durations   map[string]time.Duration // by task: of its latest stalled step
+	interrupted map[fsm.TaskRef]bool     // until the next grant
+	wakeUps     map[uint64]*time.Timer   // by session
+	considered  map[string]time.Time     // when a submission of the workflow was last a candidate
 }
 
 // NewInjector returns an injector that follows the plan in dir.
@@ -55,6 +57,8 @@ func NewInjector(dir Dir) *Injector {
 		writes:      map[fsm.Fence]write{},
 		lastSession: map[fsm.JobID]uint64{},
 		stalls:      map[fsm.Fence]*stall{},
+		durations:   map[string]time.Duration{},
+		interrupted: map[fsm.TaskRef]bool{},
 		wakeUps:     map[uint64]*time.Timer{},
 		considered:  map[string]time.Time{},
 	}
@@ -68,6 +72,7 @@ type point struct {
 
 // tally counts what has happened at a point.
 type tally struct {
+	term                       uint64
 	results, passes, evictions int
 	evicted                    time.Time
 }
@@ -75,10 +80,6 @@ type tally struct {
 // tallyOf starts anew in each term, because a failover may have lost the faults of the last one.
 // Precondition: mu is held.
 func (in *Injector) tallyOf(m *fsm.Machine, task string, at point) *tally {
-	if _, term := m.Applied(); term != in.term {
-		in.term = term
-		clear(in.tallies)
-	}
 	if in.tallies[task] == nil {
 		remember(in.tallies, task, map[point]*tally{})
 	}
@@ -89,7 +90,11 @@ func (in *Injector) tallyOf(m *fsm.Machine, task string, at point) *tally {
 	if points[at] == nil {
 		points[at] = new(tally)
 	}
-	return points[at]
+	t := points[at]
+	if _, term := m.Applied(); term != t.term {
+		*t = tally{term: term, evictions: t.evictions}
+	}
+	return t
 }
 
 // DropLease is for cluster.Config. It drops the first result of each step and some later ones, so
@@ -103,7 +108,7 @@ func (in *Injector) DropLease(m *fsm.Machine, task fsm.TaskRef, entry string) bo
 	defer in.mu.Unlock()
 	t := in.tallyOf(m, step.Task, point{step.Name, entry})
 	t.results++
-	return t.results == 1 || in.draw(oneIn) == 0
+	return t.results == 1 || in.draw(repeatOneIn) == 0
 }
 
 // Spares reports whether a task gets no aimed fault, because a lost worker would not repeat it either.

@@ -1,10 +1,14 @@
 package aim
 
 import (
+	"cmp"
+	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
 const (
@@ -20,6 +24,8 @@ const (
 	stallLifetime = maxLongStall + unawareTime + time.Second
 	stallTick     = 50 * time.Millisecond
 	maxStalls     = 32
+	// headStart is how much earlier an attempt that will be interrupted starts than its successor.
+	headStart = 20 * time.Millisecond
 )
 
 // stall is an attempt that has lost its lease without knowing it.
@@ -28,6 +34,8 @@ type stall struct {
 	session   uint64
 	task      fsm.TaskRef
 	message   engine.Outgoing // starts the step
+	name      string          // of the task
+	unaware   time.Duration   // from the delivery to the revocation
 	began     time.Time
 	delivered time.Time // zero until the message is sent
 }
@@ -42,8 +50,39 @@ func (in *Injector) mayStall(g *fsm.Grant) bool {
 func (in *Injector) beginStall(kind fault, g *fsm.Grant, message engine.Outgoing) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.stalls[g.Fence] = &stall{kind: kind, session: g.Session, task: g.Task, message: message, began: time.Now()}
+	unaware := unawareTime
+	if kind == interruption {
+		share := rand.Float64() * rand.Float64() // early, since the duration includes the round trip
+		unaware = time.Duration(share * float64(cmp.Or(in.durations[g.Kind], headStart)))
+	}
+	in.stalls[g.Fence] = &stall{
+		kind: kind, session: g.Session, task: g.Task, name: g.Kind,
+		message: message, unaware: unaware, began: time.Now(),
+	}
 	in.dir.markStall(g.Fence)
+}
+
+// giveHeadStart delays the grant that follows an interruption.
+func (in *Injector) giveHeadStart(ctx context.Context, task fsm.TaskRef) {
+	in.mu.Lock()
+	follows := in.interrupted[task]
+	delete(in.interrupted, task)
+	in.mu.Unlock()
+	if follows {
+		wait.Sleep(ctx, headStart)
+	}
+}
+
+// runsStalled reports whether a handler may be running without a lease.
+func (in *Injector) runsStalled() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, s := range in.stalls {
+		if !s.delivered.IsZero() && time.Since(s.delivered) < s.unaware {
+			return true
+		}
+	}
+	return false
 }
 
 // endStall forgets a stall. Precondition: mu is held.
@@ -68,16 +107,18 @@ func (b outbox) resumeStalls(o *engine.Outgoing) {
 		timer.Stop()
 	}
 	pending := false
+	tick := stallTick
 	for fence, s := range b.stalls {
 		if s.session == session {
 			b.advance(fence, s, o)
 			pending = true
+			tick = min(tick, s.unaware)
 		} else if s.abandoned() {
 			b.endStall(fence)
 		}
 	}
 	if pending {
-		remember(b.wakeUps, session, time.AfterFunc(stallTick, b.stream.Wake))
+		remember(b.wakeUps, session, time.AfterFunc(tick, b.stream.Wake))
 	}
 }
 
@@ -91,7 +132,7 @@ func (b outbox) advance(fence fsm.Fence, s *stall, o *engine.Outgoing) {
 		s.delivered = time.Now()
 		o.Grants = append(o.Grants, s.message.Grants...)
 		o.Acks = append(o.Acks, s.message.Acks...)
-	case !waiting && time.Since(s.delivered) > unawareTime:
+	case !waiting && time.Since(s.delivered) >= s.unaware:
 		o.Revokes = append(o.Revokes, fsm.Revoke{Session: s.session, Fence: fence, Task: s.task, Cause: "LEASE_LOST"})
 		b.endStall(fence)
 	}
@@ -103,7 +144,7 @@ func (b outbox) isDue(s *stall) bool {
 	if s.kind == longStall && b.active {
 		limit = maxLongStall
 	}
-	if s.kind == overlappingStall || age >= limit {
+	if s.kind == overlappingStall || s.kind == interruption || age >= limit {
 		return true
 	}
 	if age < minStall {

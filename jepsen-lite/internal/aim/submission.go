@@ -18,10 +18,10 @@ const (
 	// maxWorkflows limits the file of submissions.
 	maxWorkflows = 100
 	// A submission may be delayed by probation to learn who has made it, once in considerEvery.
-	probation     = 500 * time.Millisecond
-	considerEvery = 2 * time.Second
+	probation     = 3 * time.Second
+	considerEvery = 4 * time.Second
 	// ampleTimeout is a timeout that a lost acknowledgment does not endanger.
-	ampleTimeout = time.Minute
+	ampleTimeout = 3 * MaxWithheld
 )
 
 // Submitted implements api.Faults. It withholds the answer to one submission of each workflow, and
@@ -34,6 +34,7 @@ func (in *Injector) Submitted(
 		return nil
 	}
 	past := in.dir.Submissions()
+	seen := map[string]bool{}
 	for i, job := range req.Jobs {
 		for _, lost := range past.Lost {
 			if lost.Job == job.Id {
@@ -42,24 +43,31 @@ func (in *Injector) Submitted(
 		}
 		created := res.Results[i].Error == nil && !res.Results[i].Existing
 		workflow := in.workflowOf(job)
-		if !created || past.HasLost(workflow) || !in.consider(workflow) {
+		if !created || past.HasLost(workflow) || seen[workflow] {
 			continue
 		}
-		running := runningAttempts(m, res)
+		seen[workflow] = true
 		external := slices.Contains(past.External, workflow)
-		if !external && len(running) == 0 && !in.dir.hasStalls() && len(past.External) < maxWorkflows {
-			in.dir.record(Submission{Workflow: workflow})
+		if !external && in.runsStalled() {
+			continue
 		}
-		if external {
-			running = slices.DeleteFunc(running, func(g fsm.Grant) bool { return !fragile(&g) })
+		if !external && len(past.External) < maxWorkflows && len(runningAttempts(m, res)) == 0 {
+			in.dir.record(Submission{Workflow: workflow})
 		}
 		lost := Submission{Workflow: workflow, Job: res.Results[i].Id, Begin: time.Now()}
 		lost.End = lost.Begin.Add(p.Withhold)
-		if p.allows(lost, past) && outlasts(ctx, m, running) && in.claim(p, lost) {
+		candidate := p.allows(lost, past) && in.consider(workflow)
+		if candidate && outlasts(ctx, m, suspects(m, res, external)) && in.claim(p, lost) {
 			return in.withhold(ctx, job, lost)
 		}
 	}
 	return nil
+}
+
+// suspects returns the running attempts that may have made a submission. For a workflow that the
+// load is known to submit, only those count that a mistake would harm.
+func suspects(m *fsm.Machine, res *apiv1.SubmitJobsResponse, external bool) []fsm.Grant {
+	return slices.DeleteFunc(runningAttempts(m, res), func(g fsm.Grant) bool { return external && !fragile(&g) })
 }
 
 // allows permits one lost acknowledgment at a time.
@@ -119,7 +127,9 @@ func runningAttempts(m *fsm.Machine, submitted *apiv1.SubmitJobsResponse) (all [
 	sessions, _ := v.Sessions() // a node that cannot read its state stops
 	for _, s := range sessions {
 		leases, _, _ := v.Leases(s.ID)
-		all = append(all, leases...)
+		if frozen := s.SilentMS > probation.Milliseconds(); !frozen {
+			all = append(all, leases...)
+		}
 	}
 	return slices.DeleteFunc(all, func(g fsm.Grant) bool { return own[g.Task.Job.String()] })
 }
@@ -138,7 +148,14 @@ func outlasts(ctx context.Context, m *fsm.Machine, attempts []fsm.Grant) bool {
 		fences[g.Fence] = true
 	}
 	earlier := func(g fsm.Grant) bool { return fences[g.Fence] }
-	return wait.Sleep(ctx, delay) && !slices.ContainsFunc(runningAttempts(m, nil), earlier)
+	ctx, cancel := context.WithTimeout(ctx, delay)
+	defer cancel()
+	for wait.Sleep(ctx, min(stallTick, delay/4)) {
+		if !slices.ContainsFunc(runningAttempts(m, nil), earlier) {
+			return true
+		}
+	}
+	return false
 }
 
 // fragile reports whether waiting for a lost acknowledgment could fail an attempt.

@@ -84,7 +84,7 @@ func chaosApp(t *testing.T, name, variant string, seed int) (output []byte, code
 	cmd := exec.CommandContext(t.Context(), *fanfold, "chaos", "app", "--seed", strconv.Itoa(seed),
 		"--worker", program+"worker", "--load", program+"load", "--check", program+"check", "--dir", t.TempDir())
 	cmd.Env = append(os.Environ(),
-		"APPBANK="+os.Args[0], "PYTHONPATH=../../../sdk/python", "PYTHONPYCACHEPREFIX="+t.TempDir())
+		"APPBANK="+os.Args[0], "PYTHONPATH=../../../sdk/python", "PYTHONDONTWRITEBYTECODE=1")
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		t.Fatal(err)

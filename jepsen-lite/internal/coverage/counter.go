@@ -259,6 +259,7 @@ func (c *counter) ran(a *attempt, step stepID, succeeded bool) {
 	follows := a.previous != nil
 
 	row := c.row(a.Kind, step.name)
+	row.Succeeded = row.Succeeded || succeeded
 	row.Ran.add(job, true, true)
 	row.Repeated.add(job, repeatable, earlier.succeeded)
 	row.Moved.add(job, repeatable && follows, follows && a.previous.differs(here))

@@ -39,6 +39,7 @@ func (c *Cell) add(job fsm.JobID, possible, happened bool) {
 // Row is a task, or a step of a function. A function's own row is its code after the last step.
 type Row struct {
 	Task, Step string
+	Succeeded  bool
 	Ran        Cell // a worker reported a result or an error
 	Repeated   Cell // after an earlier run had succeeded
 	Moved      Cell // in another process than the job's previous step
