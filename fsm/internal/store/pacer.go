@@ -70,7 +70,7 @@ func (p *pacer) Create(name string, category vfs.DiskWriteCategory) (vfs.File, e
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	paced := &pacedFile{File: f, pacer: p, name: name, compaction: category == compactionWrites}
+	paced := &pacedFile{File: newBufferedTable(f), pacer: p, name: name, compaction: category == compactionWrites}
 	if p.sleep != nil {
 		paced.resumed = p.uptime()
 	}
