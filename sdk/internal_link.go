@@ -120,10 +120,7 @@ func (p *submission) mayExist() bool {
 	if errors.Is(p.err, ErrOutcomeUnknown) || errors.As(p.err, &api) && api.Code == "INTERNAL" {
 		return true
 	}
-	o := p.flight.Load()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.unknown
+	return p.flight.Load().isUnknown()
 }
 
 func (linkedClients) Describe(unit Registrable, opts []SubmitOption) ([]byte, *apiv1.JobOptions, error) {
