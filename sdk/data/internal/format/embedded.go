@@ -91,7 +91,7 @@ func appendUncovered(chosen []Field, record reflect.Type, written []Field) []Fie
 func UnusedColumn(record reflect.Type, whole Field) Omitted {
 	return Omitted{
 		Name: whole.Name, Path: PathOf(record, whole.Index), Index: whole.Index,
-		Reason: "its column is not read, because its fields are expected in columns of their own: " +
+		Reason: "its fields are expected in columns of their own: " +
 			"name the embedded struct",
 	}
 }
