@@ -19,8 +19,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// bulkCountTimeout limits the search for the jobs of a filter.
-const bulkCountTimeout = 10 * time.Second
+// bulkCountTimeout limits the search for the jobs of a filter. It must end before the page does.
+const bulkCountTimeout = pageTimeout - time.Second
 
 var errPageExpired = notFound("the page has expired: go back and reload it")
 

@@ -19,6 +19,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
+// pageTimeout limits all reads of one page together.
+const pageTimeout = 5 * time.Second
+
 //go:embed assets
 var assets embed.FS
 
@@ -246,7 +249,7 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 	f.MoreMenu = d.menu(moreMenu, p.menu)
 	f.Section = link{p.menu, d.pages[p.menu].title, p.menu == name}
 	f.Decoder, _ = decoderOf(r)
-	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
 	state.cluster, state.clusterErr = call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: name != "overview"})
 	if state.clusterErr != nil {

@@ -580,6 +580,19 @@ func TestPages_DoNotTakeAPartialPageForTheEnd(t *testing.T) {
 	}
 }
 
+func TestPages_MarkPartialCounts(t *testing.T) {
+	_, at := serve(t)
+	for page, mark := range map[string]string{
+		"tasktypes?": "counts may be too low", "tasktype?name=t&": "At least 34 jobs", "limits?": "+ throttled",
+	} {
+		for namespace, want := range map[string]bool{"default": false, "huge": true} {
+			if _, body := get(t, at+page+"namespace="+namespace); strings.Contains(body, mark) != want {
+				t.Errorf("%s in %s: want %q to be shown: %v", page, namespace, mark, want)
+			}
+		}
+	}
+}
+
 func TestSearch_SaysHowFarItCame(t *testing.T) {
 	_, at := serve(t)
 	for text, want := range map[string]string{"part": "Searched 12500 jobs, back to those created", "gone": "Searched all 1000000 jobs"} {

@@ -34,8 +34,11 @@ type countsView struct {
 // AtLeast reports whether a tab's count may be too low.
 func (v *countsView) AtLeast(t tab) bool {
 	hasSuccessful := t.Title == "All" || t.Title == format.State("SUCCESS") || t.Title == format.State("COMPENSATING")
-	return v.Partial && (hasSuccessful || !v.OnlySuccessPartial)
+	return v.Partial && (hasSuccessful || v.lacksUnfinished())
 }
+
+// lacksUnfinished reports whether even the counts of unfinished jobs may be too low.
+func (v *countsView) lacksUnfinished() bool { return v.Partial && !v.OnlySuccessPartial }
 
 // counts counts the jobs of a filter by state, and in groups unless by is "".
 func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsView, error) {

@@ -15,6 +15,7 @@ import (
 type limitRow struct {
 	*apiv1.LimitStatus
 	Throttled uint64
+	Partial   bool // Throttled may be too low
 	Href      string
 }
 
@@ -36,6 +37,7 @@ func (d *dashboard) limitRows(ctx context.Context, namespace string, wanted func
 					return nil, err
 				}
 			}
+			row.Partial = counts[scope].lacksUnfinished()
 			row.Href = address("jobs", "namespace", namespace, "state", "THROTTLED", field, name)
 			if i := slices.IndexFunc(counts[scope].Groups, func(c *apiv1.JobCounts) bool { return c.GetName() == name }); i >= 0 {
 				row.Throttled = counts[scope].Groups[i].GetStates()["THROTTLED"]

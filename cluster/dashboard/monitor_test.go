@@ -14,9 +14,12 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func (n *node) CountJobs(context.Context, *connect.Request[apiv1.CountJobsRequest]) (*connect.Response[apiv1.CountJobsResponse], error) {
+func (n *node) CountJobs(
+	_ context.Context, r *connect.Request[apiv1.CountJobsRequest],
+) (*connect.Response[apiv1.CountJobsResponse], error) {
 	counts := &apiv1.JobCounts{Name: evil, Jobs: 1234, States: map[string]uint64{"PENDING": 1200, "THROTTLED": 34}}
-	return answer(&apiv1.CountJobsResponse{Total: counts, Groups: []*apiv1.JobCounts{counts}})
+	partial := r.Msg.GetNamespace() == "huge"
+	return answer(&apiv1.CountJobsResponse{Total: counts, Groups: []*apiv1.JobCounts{counts}, Partial: partial})
 }
 
 func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {

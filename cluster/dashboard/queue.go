@@ -72,7 +72,7 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 	if v.Limits, err = d.limitRows(ctx, f.Namespace, v.limitedBy); err != nil {
 		return nil, err
 	}
-	v.Waits, err = d.whyWaiting(ctx, f, v.Counts.Groups)
+	v.Waits, err = d.whyWaiting(ctx, f, v.Counts)
 	return v, err
 }
 
@@ -89,8 +89,8 @@ func (v *workload) limitedBy(l *apiv1.Limit) bool {
 }
 
 // whyWaiting explains the throttled and the pending jobs of each group by the newest of them.
-func (d *dashboard) whyWaiting(ctx context.Context, of filter, groups []*apiv1.JobCounts) (all []alert, err error) {
-	for _, g := range groups {
+func (d *dashboard) whyWaiting(ctx context.Context, of filter, counts *countsView) (all []alert, err error) {
+	for _, g := range counts.Groups {
 		for _, state := range []string{"THROTTLED", "PENDING"} {
 			n := g.GetStates()[state]
 			if n == 0 || len(all) == maxExplained {
@@ -118,6 +118,9 @@ func (d *dashboard) whyWaiting(ctx context.Context, of filter, groups []*apiv1.J
 				if err == nil && len(why.GetReasons()) > 0 { // without a leader, the activity's text is used
 					a.Severe, a.Text = why.GetReasons()[0].GetCode() == "NO_WORKER", why.GetReasons()[0].GetText()
 				}
+			}
+			if counts.lacksUnfinished() {
+				a.Title = "At least " + a.Title
 			}
 			all = append(all, a)
 		}
@@ -163,6 +166,11 @@ type taskRow struct {
 	Workers int
 }
 
+type taskTypesView struct {
+	lines[*taskRow]
+	Partial bool
+}
+
 // taskTypes lists the tasks that have jobs, workers or a history.
 func (d *dashboard) taskTypes(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	defer state.timed()()
@@ -201,7 +209,7 @@ func (d *dashboard) taskTypes(ctx context.Context, q url.Values, state *pageStat
 		}
 	}
 	slices.SortFunc(rows, func(a, b *taskRow) int { return cmp.Compare(a.GetName(), b.GetName()) })
-	return first(rows), nil
+	return &taskTypesView{first(rows), counts.lacksUnfinished()}, nil
 }
 
 func (d *dashboard) queues(ctx context.Context, q url.Values, _ *pageState) (any, error) {
