@@ -48,6 +48,7 @@ func nodeCommand() *cobra.Command {
 	c := cluster.Config{Version: "chaos", TrailingLogs: wholeLog}
 	var peers []string
 	var doors, kept, vitals, logStore, acks, aimDir string
+	var repeat bool
 	var installFaults func(context.Context, *cluster.Config, walOpener) error
 	cmd := &cobra.Command{
 		Use: "node", Hidden: true, Args: cobra.NoArgs,
@@ -84,6 +85,9 @@ func nodeCommand() *cobra.Command {
 				if err := sandbox.ConfigureNode(&c, acks); err != nil {
 					return err
 				}
+			}
+			if repeat {
+				sandbox.RepeatTasks(&c)
 			}
 			if aimDir != "" {
 				injector := aim.NewInjector(aim.Dir(aimDir))
@@ -123,6 +127,7 @@ func nodeCommand() *cobra.Command {
 	f.StringVar(&doors, "doors", "", "proxies for the other nodes, as address=proxy,...")
 	f.StringVar(&vitals, "vitals", "", "file that receives the process's resource use twice a second")
 	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
+	f.BoolVar(&repeat, sandbox.RepeatFlag, false, "run some tasks twice, in a sandbox")
 	f.StringVar(&aimDir, aim.Flag, "", "directory that controls the faults aimed at tasks, in a sandbox")
 	f.StringVar(&logStore, "log-store", "wal", "Raft log store of a new node")
 	f.StringVar(&kept, "archive", "", "directory for truncated log entries")
