@@ -25,6 +25,8 @@ var harmless = map[string]string{
 	"fsm/internal/dispatch/queue_settings.go": "float64",           // for metrics
 	"fsm/cron/parse.go":                       "strings.ToLower",   // a newer letter is invalid in either case
 	"fsm/signals/link.go":                     "unicode.IsControl", // Unicode never adds one
+	"fsm/internal/sparse/index.go":            "sort.Search",       // it has one result, which only readers use
+	"fsm/internal/store/rare_keys.go":         "sort.Search",       // the same
 }
 
 var (

@@ -89,7 +89,9 @@ func (m *machine) startWorker(ctx context.Context, more ...sdk.Registrable) {
 func (m *machine) startWorkerWith(ctx context.Context, slots int, more ...sdk.Registrable) {
 	ctx, m.cancelWorker = context.WithCancel(ctx)
 	m.workerDone = make(chan error, 1)
-	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second})
+	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{
+		Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second,
+	})
 	worker.Register(m.times.tasks()...)
 	worker.Register(more...)
 	go func() { m.workerDone <- worker.Run(ctx) }()
