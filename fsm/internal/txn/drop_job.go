@@ -16,9 +16,9 @@ const (
 	// maxDroppedKeys and maxDroppedBytes limit what counts as a small job.
 	maxDroppedKeys  = 256
 	maxDroppedBytes = 256 << 10
-	// droppedJobsPerEntry is how many of the largest such jobs an entry reads, since the budget does
-	// not limit that.
-	droppedJobsPerEntry = 64
+	// maxDroppingMicros is the work of an entry after which it uses range tombstones, since the budget
+	// does not limit these deletions.
+	maxDroppingMicros = 3000
 )
 
 // DropJobData deletes all data of a job.
@@ -36,9 +36,8 @@ func (t *Tx) DropJobData(j *job.Job) {
 // before it finds too many keys.
 func (t *Tx) mayDropKeys(j *job.Job) bool {
 	did := &t.M.Did
-	fewKeys := did.KeysRead+did.Skipped < droppedJobsPerEntry*maxDroppedKeys
-	fewBytes := did.BytesRead < droppedJobsPerEntry*maxDroppedBytes
-	return j.Bytes <= maxDroppedBytes && fewKeys && fewBytes
+	work := did.Micros() + did.Skipped // an obsolete key costs less than a microsecond
+	return j.Bytes <= maxDroppedBytes && work < maxDroppingMicros
 }
 
 // dropStoredKeys deletes the stored keys with a prefix, and reports false if it has given up.
