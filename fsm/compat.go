@@ -214,8 +214,6 @@ const (
 	EventTaskDead = webhooks.EventTaskDead
 	// Deprecated: Use [webhooks.EventTest].
 	EventTest = webhooks.EventTest
-	// Deprecated: Use [view.ActivityCompensating].
-	ActivityCompensating = view.ActivityCompensating
 	// Deprecated: Use [view.ActivityWaiting].
 	ActivityWaiting = view.ActivityWaiting
 )

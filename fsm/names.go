@@ -458,12 +458,13 @@ func NodesRecord(random []byte) (key, value []byte) { return tokens.NodesRecord(
 
 // Activities of a job. When its steps differ, the first that applies describes the job.
 const (
-	ActivityPaused    = view.ActivityPaused
-	ActivityStarted   = view.ActivityStarted
-	ActivityRetry     = view.ActivityRetry
-	ActivityThrottled = view.ActivityThrottled
-	ActivityPending   = view.ActivityPending
-	ActivityScheduled = view.ActivityScheduled
+	ActivityPaused       = view.ActivityPaused
+	ActivityStarted      = view.ActivityStarted
+	ActivityRetry        = view.ActivityRetry
+	ActivityThrottled    = view.ActivityThrottled
+	ActivityPending      = view.ActivityPending
+	ActivityScheduled    = view.ActivityScheduled
+	ActivityCompensating = view.ActivityCompensating
 )
 
 // SampleMS is the interval that a Sample covers.
