@@ -77,7 +77,7 @@ type tally struct {
 	evicted                    time.Time
 }
 
-// tallyOf starts anew in each term, because a failover may have lost the faults of the last one.
+// tallyOf restarts in each term, because a failover may have lost the faults of the last one.
 // Precondition: mu is held.
 func (in *Injector) tallyOf(m *fsm.Machine, task string, at point) *tally {
 	if in.tallies[task] == nil {
