@@ -326,7 +326,7 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 
 // write publishes a partition's staged file, or else writes the file.
 func (o *output) write(ctx context.Context, p partition) (File, error) {
-	d, err := o.resume(ctx, p)
+	d, err := o.resume(ctx, p, knownScope(o.layout.Beside("")))
 	if err != nil {
 		return File{}, err
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -93,6 +92,8 @@ type dividedPartition struct {
 	// Survey takes the place of Parts in a survey. A worker of release 0.6 thus writes nothing, and
 	// returns null.
 	Survey []Part `json:"survey,omitempty" fanfold:"shapeless"`
+	// SavedScope is the result of saveScope.
+	SavedScope string `json:"saved_scope,omitempty" fanfold:"shapeless"`
 	// Before is set for the first partition if the rows decide what they replace in a bucket.
 	Before export.Sizes `json:"before,omitempty" fanfold:"shapeless"`
 }
@@ -140,92 +141,37 @@ func (o *output) prepareDirectories(ctx context.Context, in exportInput) ([]divi
 	if err != nil {
 		return nil, err
 	}
-	inputs, err := in.Table.inputParts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	// An export that is then rejected must not have changed its own input.
-	inDestination := func(input []byte) bool { return bytes.HasPrefix(input, []byte(store.PathIn(d.Folder, ""))) }
-	if !o.stated && !slices.ContainsFunc(inputs, inDestination) {
-		err = o.withdrawSuccess(ctx, d)
-	}
+	err = o.withdrawUnlessInput(ctx, d, in.Table)
 	if err != nil || !o.needsSurvey(d) {
 		return []dividedPartition{}, err
 	}
 	return forSurvey(parts[:len(in.Table.Parts)]), nil
 }
 
-// forSurvey returns the inputs of the surveys of some partitions.
-func forSurvey(parts []dividedPartition) []dividedPartition {
-	parts = slices.Clone(parts)
-	for i := range parts {
-		parts[i].Survey = parts[i].Parts
-		parts[i].Parts = nil
+// withdrawUnlessInput is withdrawSuccess for the released forms. An export that is then rejected
+// must not have changed its own input.
+func (o *output) withdrawUnlessInput(ctx context.Context, d export.Destination, table Stored) error {
+	inputs, err := table.inputParts(ctx)
+	inDestination := func(input []byte) bool { return bytes.HasPrefix(input, []byte(store.PathIn(d.Folder, ""))) }
+	if err != nil || o.stated || slices.ContainsFunc(inputs, inDestination) {
+		return err
 	}
-	return parts
-}
-
-// survey checks a partition's rows, and returns the names of its files.
-func (o *output) survey(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
-	d, err := o.open(ctx, p.Folder, "")
-	if err != nil {
-		return nil, err
-	}
-	p.Parts = p.Survey
-	seen := map[string]bool{}
-	err = o.eachRow(ctx, p, func(dir, _ []byte) error {
-		if !seen[string(dir)] { // unlike the assignment, this does not allocate
-			seen[string(dir)] = true
-		}
-		return p.checkFiles(len(seen))
-	})
-	if err != nil {
-		return nil, err
-	}
-	dirs := slices.Sorted(maps.Keys(seen))
-	files := make([]export.WrittenFile, len(dirs))
-	for i, dir := range dirs {
-		files[i].Name = dir + p.Name
-	}
-	return files, p.checkOutput(ctx, d, dirs)
-}
-
-// maxLateSurveyBytes limits the table that one task surveys, so that it stays within its timeout.
-const maxLateSurveyBytes = 256 << 20
-
-// surveyedScope returns the directories that the rows replace. If a graph or a worker of release 0.6
-// has left a partition out of the survey, it makes up for that. For a large table they may be any.
-func (o *output) surveyedScope(ctx context.Context, in exportInput, parts []dividedPartition) (
-	_ claim.Scope, err error,
-) {
-	isMissing := func(files []export.WrittenFile) bool { return files == nil }
-	if len(in.Surveyed) < len(in.Table.Parts) || slices.ContainsFunc(in.Surveyed, isMissing) {
-		if in.Table.Bytes > maxLateSurveyBytes {
-			return o.layout.Below(""), nil
-		}
-		in.Surveyed, err = inParallel(ctx, forSurvey(parts[:len(in.Table.Parts)]), o.survey)
-	}
-	return o.layout.Beside(export.Names(slices.Concat(in.Surveyed...))...), err
+	return o.withdrawSuccess(ctx, d)
 }
 
 // beginDirectories lists the partitions to write.
 func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]dividedPartition, error) {
 	d, parts, err := o.divide(ctx, in)
+	if err == nil && in.Surveyed == nil { // a graph of release 0.6 has no step "prepare"
+		err = o.withdrawUnlessInput(ctx, d, in.Table)
+	}
 	if err != nil || !o.needsSurvey(d) {
 		return parts, err
 	}
 	if o.stated {
 		err = o.beginReplacing(ctx, d, in, parts[0].Stated)
 	} else {
-		var scope claim.Scope
-		if scope, err = o.surveyedScope(ctx, in, parts); err != nil {
-			return nil, err
-		}
-		if err = o.takeTurn(ctx, d, in.Table.Store, scope); err == nil {
-			var old export.Contents // the last step finds these parts overwritten
-			old, err = d.Contents(ctx, scope)
-			parts[0].Before = old.Sizes()
-		}
+		err = o.beginSurveyed(ctx, d, in, parts)
 	}
 	for i := range parts {
 		parts[i].Turn = turnOf(d)
@@ -234,9 +180,32 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]divide
 	return parts, err
 }
 
+// beginSurveyed takes the turn at the directories of the rows, and completes the partitions.
+func (o *output) beginSurveyed(ctx context.Context, d export.Destination, in exportInput,
+	parts []dividedPartition,
+) error {
+	scope, err := o.surveyedScope(ctx, in, parts)
+	if err != nil {
+		return err
+	}
+	if err := o.takeTurn(ctx, d, in.Table.Store, scope); err != nil {
+		return err
+	}
+	saved, err := saveScope(ctx, d, in.Table.Store, scope)
+	if err != nil {
+		return err
+	}
+	for i := range parts {
+		parts[i].SavedScope = saved
+	}
+	old, err := d.Contents(ctx, scope) // the last step finds these parts overwritten
+	parts[0].Before = old.Sizes()
+	return err
+}
+
 // writeDirectories writes a partition's files, one at a time.
 func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (files []export.WrittenFile, _ error) {
-	d, err := o.resume(ctx, p.partition)
+	d, err := o.resume(ctx, p.partition, p.loadScope)
 	if err != nil {
 		return nil, err
 	}

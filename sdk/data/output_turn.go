@@ -73,18 +73,26 @@ func historyOf(d export.Destination, tables string) (_ claim.History, err error)
 	return claim.OpenHistory(tables, d.Folder)
 }
 
+// scopeSource returns the scope of a whole export, which has no directories if they are unknown.
+type scopeSource func(context.Context, export.Destination) (claim.Scope, error)
+
+func knownScope(scope claim.Scope) scopeSource {
+	return func(context.Context, export.Destination) (claim.Scope, error) { return scope, nil }
+}
+
 // resume opens the destination for a step after "begin". In a fork from such a step, the turn is the
 // original job's, so each task takes the fork's own unless it has it. That cannot tell a lost turn
 // from one that is yet to be taken, so ReplacedRows rejects such a fork instead.
-func (o *output) resume(ctx context.Context, p partition) (export.Destination, error) {
+func (o *output) resume(ctx context.Context, p partition, scopeOf scopeSource) (export.Destination, error) {
 	d, err := o.open(ctx, p.Folder, p.Turn)
 	isFork := p.Turn != "" && p.Turn != turnOf(d)
 	if err != nil || !isFork || o.stated {
 		return d, err
 	}
-	scope := o.layout.Beside("")
-	if o.directories != nil { // a task does not know the directories of the others
-		scope = o.layout.Below("")
+	scope, err := scopeOf(ctx, d)
+	if err != nil || len(scope.Dirs) == 0 {
+		d.Turn = "" // the last step takes the turn, and has the notice
+		return d, err
 	}
 	if err := o.takeTurn(ctx, d, p.Store, scope); err != nil {
 		return d, err
@@ -174,7 +182,7 @@ func complete(ctx context.Context, d export.Destination, tables string, scope cl
 
 // conclude completes the export during its turn, and then writes _SUCCESS.
 func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, publish publisher) error {
-	d, err := o.resume(ctx, p)
+	d, err := o.resume(ctx, p, knownScope(scope))
 	if err != nil {
 		return err
 	}
