@@ -49,7 +49,8 @@ func Append(t *txn.Tx, ref record.TaskRef, fence record.Fence, c *fsmpb.AppendSt
 		return txn.Reject(refusal.CodeConflict,
 			"earlier values of this attempt are missing, as after a restore: the task must run again")
 	}
-	targets := targetsOf(t, j)
+	lineage := lineageOf(t, j)
+	targets := targetsOf(t, lineage)
 	batches := make([][]*fsmpb.StreamBatch, len(targets))
 	for _, b := range c.Batches {
 		i := 0
@@ -68,7 +69,7 @@ func Append(t *txn.Tx, ref record.TaskRef, fence record.Fence, c *fsmpb.AppendSt
 		lease.CancelOtherAttempt(t, ref, tk, fence)
 		t.MarkTask(j, ref, tk)
 	}
-	for member := j; member != nil; member = parentOf(t, member) {
+	for _, member := range lineage {
 		member.Dirty = member.Dirty || !member.Streams
 		member.Streams = true
 	}

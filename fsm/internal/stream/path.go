@@ -76,12 +76,21 @@ func parentOf(t *txn.Tx, j *job.Job) *job.Job {
 	return workflow.UnlessDetached(parent, j)
 }
 
-// targetsOf returns j, and then its top-level job if that is another one.
-func targetsOf(t *txn.Tx, j *job.Job) []*target {
+// lineageOf returns j, and then its ancestors up to its top-level job.
+func lineageOf(t *txn.Tx, j *job.Job) (lineage []*job.Job) {
+	for ; j != nil; j = parentOf(t, j) {
+		lineage = append(lineage, j)
+	}
+	return lineage
+}
+
+// targetsOf returns the first job of a lineage, and then its top-level job if that is another one.
+func targetsOf(t *txn.Tx, lineage []*job.Job) []*target {
+	j := lineage[0]
 	targets := []*target{open(t, j, "")}
 	top := j
 	path := ""
-	for parent := parentOf(t, j); parent != nil; parent = parentOf(t, parent) {
+	for _, parent := range lineage[1:] {
 		at, _ := top.PlaceInParent()
 		path = placeOf(t, parent, at).path() + path
 		top = parent

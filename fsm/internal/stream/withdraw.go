@@ -28,7 +28,7 @@ func AttemptStarts(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	}
 	path := placeOf(t, j, ref).path()
 	resume := resumePoint(t, j, ref)
-	for _, s := range targetsOf(t, j) {
+	for _, s := range targetsOf(t, lineageOf(t, j)) {
 		s.withdraw(s.path+path, resume)
 		s.announce()
 	}
@@ -49,7 +49,7 @@ func withdrawDiscarded(t *txn.Tx, j *job.Job, runsAgain func(step uint32) bool) 
 	if !j.Streams {
 		return
 	}
-	for _, s := range targetsOf(t, j) {
+	for _, s := range targetsOf(t, lineageOf(t, j)) {
 		for _, path := range s.pathsUnder(s.path + pathOf(runOf(t, j))) {
 			p := firstPlace(path[len(s.path):])
 			if runsAgain(uint32(p.step)) {
@@ -86,7 +86,7 @@ func JobCreated(t *txn.Tx, j *job.Job) {
 	if parent == nil || !parent.Streams || parent.Round == 0 || parentOf(t, j) == nil {
 		return
 	}
-	targets := targetsOf(t, parent)
+	targets := targetsOf(t, lineageOf(t, parent))
 	top := targets[len(targets)-1]
 	for _, path := range top.pathsUnder(top.path + placeOf(t, parent, at).anyEpoch()) {
 		top.withdraw(path, progress{})
