@@ -326,9 +326,16 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 
 // write publishes a partition's staged file, or else writes the file.
 func (o *output) write(ctx context.Context, p partition) (File, error) {
-	d, err := o.resume(ctx, p, knownScope(o.layout.Beside("")))
+	d, err := o.resume(ctx, p)
 	if err != nil {
 		return File{}, err
+	}
+	isStaging := export.HiddenExtension(p.Name) != ""
+	if lacksTurn(d) && !isStaging {
+		if err := o.takeTurn(ctx, d, p.Store, o.layout.Beside("")); err != nil {
+			return File{}, err
+		}
+		d.Turn = turnOf(d)
 	}
 	defer d.KeepTurn(ctx)()
 	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {

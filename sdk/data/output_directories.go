@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"os"
@@ -92,8 +93,6 @@ type dividedPartition struct {
 	// Survey takes the place of Parts in a survey. A worker of release 0.6 thus writes nothing, and
 	// returns null.
 	Survey []Part `json:"survey,omitempty" fanfold:"shapeless"`
-	// SavedScope is the result of saveScope.
-	SavedScope string `json:"saved_scope,omitempty" fanfold:"shapeless"`
 	// Before is set for the first partition if the rows decide what they replace in a bucket.
 	Before export.Sizes `json:"before,omitempty" fanfold:"shapeless"`
 }
@@ -129,10 +128,7 @@ func (o *output) divide(ctx context.Context, in exportInput) (export.Destination
 	for _, p := range o.partitions(in) {
 		parts = append(parts, dividedPartition{partition: p, TableDir: in.Table.Dir, MaxFiles: share, Stated: stated})
 	}
-	if in.Surveyed != nil { // "prepare" has listed the whole destination, and "begin" may run often
-		return d, parts, nil
-	}
-	return d, parts, d.CheckColumns(ctx, o.directories.Names)
+	return d, parts, nil
 }
 
 // prepareDirectories lists the partitions to survey.
@@ -141,17 +137,19 @@ func (o *output) prepareDirectories(ctx context.Context, in exportInput) ([]divi
 	if err != nil {
 		return nil, err
 	}
-	err = o.withdrawUnlessInput(ctx, d, in.Table)
-	if err != nil || !o.needsSurvey(d) {
+	if err := o.prepareDestination(ctx, d, in.Table); err != nil || !o.needsSurvey(d) {
 		return []dividedPartition{}, err
 	}
 	return forSurvey(parts[:len(in.Table.Parts)]), nil
 }
 
-// withdrawUnlessInput is withdrawSuccess for the released forms. An export that is then rejected
-// must not have changed its own input.
-func (o *output) withdrawUnlessInput(ctx context.Context, d export.Destination, table Stored) error {
+// prepareDestination lists the whole destination and removes _SUCCESS, so an export does it once.
+func (o *output) prepareDestination(ctx context.Context, d export.Destination, table Stored) error {
+	if err := d.CheckColumns(ctx, o.directories.Names); err != nil {
+		return err
+	}
 	inputs, err := table.inputParts(ctx)
+	// An export that is then rejected must not have changed its own input.
 	inDestination := func(input []byte) bool { return bytes.HasPrefix(input, []byte(store.PathIn(d.Folder, ""))) }
 	if err != nil || o.stated || slices.ContainsFunc(inputs, inDestination) {
 		return err
@@ -163,7 +161,9 @@ func (o *output) withdrawUnlessInput(ctx context.Context, d export.Destination, 
 func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]dividedPartition, error) {
 	d, parts, err := o.divide(ctx, in)
 	if err == nil && in.Surveyed == nil { // a graph of release 0.6 has no step "prepare"
-		err = o.withdrawUnlessInput(ctx, d, in.Table)
+		_, err = sdk.Once(ctx, "prepare", func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, o.prepareDestination(ctx, d, in.Table)
+		})
 	}
 	if err != nil || !o.needsSurvey(d) {
 		return parts, err
@@ -171,7 +171,10 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]divide
 	if o.stated {
 		err = o.beginReplacing(ctx, d, in, parts[0].Stated)
 	} else {
-		err = o.beginSurveyed(ctx, d, in, parts)
+		parts[0].Before, err = o.beginSurveyed(ctx, d, in, parts)
+		if errors.Is(err, sdk.ErrTooLarge) { // the scope stays unknown; see lacksTurn
+			return parts, nil
+		}
 	}
 	for i := range parts {
 		parts[i].Turn = turnOf(d)
@@ -180,34 +183,34 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]divide
 	return parts, err
 }
 
-// beginSurveyed takes the turn at the directories of the rows, and completes the partitions.
+// beginSurveyed takes the turn at the directories of the rows. It returns their sizes, because the
+// last step finds their parts overwritten.
 func (o *output) beginSurveyed(ctx context.Context, d export.Destination, in exportInput,
 	parts []dividedPartition,
-) error {
+) (export.Sizes, error) {
 	scope, err := o.surveyedScope(ctx, in, parts)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := o.takeTurn(ctx, d, in.Table.Store, scope); err != nil {
-		return err
+		return nil, err
 	}
-	saved, err := saveScope(ctx, d, in.Table.Store, scope)
-	if err != nil {
-		return err
-	}
-	for i := range parts {
-		parts[i].SavedScope = saved
-	}
-	old, err := d.Contents(ctx, scope) // the last step finds these parts overwritten
-	parts[0].Before = old.Sizes()
-	return err
+	old, err := d.Contents(ctx, scope)
+	return old.Sizes(), err
 }
 
 // writeDirectories writes a partition's files, one at a time.
 func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (files []export.WrittenFile, _ error) {
-	d, err := o.resume(ctx, p.partition, p.loadScope)
+	d, err := o.resume(ctx, p.partition)
 	if err != nil {
 		return nil, err
+	}
+	takesTurn := lacksTurn(d) && !d.Stages()
+	if takesTurn { // a task that waits runs often, so it waits before it reads the rows
+		if err := o.takeTurnAt(ctx, d, p.Store, nil); err != nil {
+			return nil, err
+		}
+		d.Turn = turnOf(d)
 	}
 	defer d.KeepTurn(ctx)()
 	writeIn := func(dir string, rows iter.Seq2[*spill.Cursor, error]) error {
@@ -232,6 +235,11 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 	}
 	if err := p.checkOutput(ctx, d, sorter.Directories); err != nil {
 		return nil, err
+	}
+	if takesTurn {
+		if err := o.takeTurnAt(ctx, d, p.Store, sorter.Directories); err != nil {
+			return nil, err
+		}
 	}
 	if !d.Stages() {
 		var names []string

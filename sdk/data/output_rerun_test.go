@@ -1,18 +1,13 @@
 package data_test
 
 import (
-	"bytes"
 	"context"
-	"io"
 	"io/fs"
 	"os"
-	"path"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -127,115 +122,6 @@ func TestExport_RetryNoticesALaterExportUnderASlowClock(t *testing.T) {
 	})
 }
 
-func TestWrittenRows_WithoutASurveyIsRetriedAfterAnotherDay(t *testing.T) {
-	onSite(t, func(s site) {
-		g := newGate()
-		skipSurvey := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-			step := path.Base(sdk.Info(ctx).Step)
-			if err := g.pass(step); err != nil {
-				return nil, err
-			}
-			if step == "survey" { // as a worker of release 0.6 does
-				return []byte("null"), nil
-			}
-			return next(ctx, input)
-		}
-		s.startWorker(sdk.WorkerConfig{Slots: 8, Interceptors: []sdk.Interceptor{skipSurvey}}, salesByDay)
-		for _, point := range []string{"begin", "end"} {
-			out := clockedBucket(s.TempDir(), 0)
-			first := s.failedExport(g, point, "WrittenRows", out)
-			s.must(s.outcome(startExport(s, salesByDay, salesOf(2, "next day").To(out))))
-			s.must(s.retried(first))
-		}
-	})
-}
-
-// slowStore takes a minute to open the next part of a table after stall is set.
-type slowStore struct {
-	data.Store
-	stall *atomic.Bool
-}
-
-func (s slowStore) Read(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
-	if !strings.Contains(name, "inputs") && s.stall.Swap(false) {
-		time.Sleep(time.Minute)
-	}
-	return s.Store.Read(ctx, name, offset, length)
-}
-
-// asOldGraph gives the steps of an export into directories the inputs that release 0.6 gives them.
-func asOldGraph(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-	switch path.Base(sdk.Info(ctx).Step) {
-	case "prepare":
-		return []byte("[]"), nil
-	case "begin":
-		input = bytes.Replace(input, []byte(`"surveyed":[]`), []byte(`"surveyed":null`), 1)
-	}
-	return next(ctx, input)
-}
-
-func TestWrittenRows_OfAnOldGraphSurveysALargeTableInSeveralAttempts(t *testing.T) {
-	onSite(t, func(s site) {
-		var surveying atomic.Bool
-		var attempts atomic.Int64
-		tables := s.TempDir()
-		data.Register("slow", func(string) (data.Store, error) {
-			store, err := data.Open(tables)
-			return slowStore{store, &surveying}, err
-		})
-		s.Setenv(data.AddressVariable, "slow://"+strings.ReplaceAll(tables, "/", "-"))
-		g := newGate()
-		watch := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-			step := path.Base(sdk.Info(ctx).Step)
-			if err := g.pass(step); err != nil {
-				return nil, err
-			}
-			if step == "begin" {
-				surveying.Store(attempts.Add(1) == 1)
-			}
-			return next(ctx, input)
-		}
-		s.startWorker(sdk.WorkerConfig{Slots: 8, Interceptors: []sdk.Interceptor{watch, asOldGraph}}, salesByDay)
-		var rows []regionSale
-		for day := 1; day <= 6; day++ {
-			rows = append(rows, regionSale{day, "a", "large"})
-		}
-		out := clockedBucket(s.TempDir(), 0)
-		large := g.stop("end", func() exportJob { return startExport(s, salesByDay, data.List(rows...).To(out)) })
-		if n := attempts.Load(); n != 2 {
-			s.Errorf("the survey took %d attempts, want 2", n)
-		}
-		s.must(s.outcome(startExport(s, salesByDay, salesOf(7, "beside").To(out))))
-		jobs := []exportJob{large}
-		for _, day := range []int{1, 6} { // one from each attempt
-			job := startExport(s, salesByDay, salesOf(day, "behind").To(out))
-			s.wantWaiting(job)
-			jobs = append(jobs, job)
-		}
-		g.opened <- nil
-		for _, job := range jobs {
-			s.must(s.outcome(job))
-		}
-	})
-}
-
-func TestWrittenRows_OfAnOldGraphFailsWithoutSuccess(t *testing.T) {
-	onSite(t, func(s site) {
-		failToWrite := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-			if path.Base(sdk.Info(ctx).Step) == "write" {
-				return nil, errOutage
-			}
-			return next(ctx, input)
-		}
-		s.startWorker(sdk.WorkerConfig{Interceptors: []sdk.Interceptor{failToWrite, asOldGraph}}, salesByDay)
-		out := texts(s.T, map[string]string{"_SUCCESS": ""})
-		wantError(s.T, s.outcome(exportForms["WrittenRows"](s, out, "new")), "an outage")
-		if _, err := os.Stat(out + "/_SUCCESS"); !os.IsNotExist(err) {
-			s.Errorf("_SUCCESS is still there: %v", err)
-		}
-	})
-}
-
 func TestWrittenRows_IsRetriedAfterAForkOfAnotherDay(t *testing.T) {
 	for _, hasHistory := range []bool{true, false} {
 		onSite(t, func(s site) {
@@ -316,10 +202,19 @@ func TestExport_ForkFromWithinATurnTakesItsOwn(t *testing.T) {
 			other := g.stop("end", func() exportJob { return exportForms[form](s, out, "other") })
 			forked := fork(job, "write")
 			s.wantWaiting(forked)
+			s.wantText(contents(s.T, dir)["part-00000.txt"], "other")
 			g.opened <- nil
 			s.must(s.outcome(other))
 			s.must(s.outcome(forked))
 			s.wantExport(dir, "failed")
+
+			forked = g.stop("end", func() exportJob { return fork(job, "write") })
+			other = exportForms[form](s, out, "other")
+			s.wantWaiting(other)
+			g.opened <- nil
+			s.must(s.outcome(forked))
+			s.must(s.outcome(other))
+			s.wantExport(dir, "other")
 		}
 		job := s.failedExport(g, "end", "ReplacedRows", s.TempDir())
 		wantError(s.T, s.outcome(fork(job, "end")), "fork from the step prepare")

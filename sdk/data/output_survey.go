@@ -2,18 +2,16 @@ package data
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 )
 
-// A survey finds the directories of an export before anything is written. An export claims only
-// those: a wider claim would make the retries of other directories look outdated.
+// A survey finds the directories of an export before anything is written. An export takes its turn
+// at only those: a wider one would make the retries of other directories look outdated.
 
 // forSurvey returns the inputs of the surveys of some partitions.
 func forSurvey(parts []dividedPartition) []dividedPartition {
@@ -66,10 +64,6 @@ func (o *output) surveyedScope(ctx context.Context, in exportInput, parts []divi
 	return o.layout.Beside(append(names, dirs...)...), err
 }
 
-// lateSurveyTime is how long an attempt of surveyLate starts further partitions. It then snoozes,
-// so that a large table does not exceed the task's timeout.
-const lateSurveyTime = time.Minute
-
 // lateSurvey is the checkpoint of surveyLate.
 type lateSurvey struct {
 	Partitions int      `json:"partitions"`
@@ -77,61 +71,23 @@ type lateSurvey struct {
 }
 
 // surveyLate returns the directories of the partitions that a graph or a worker of release 0.6 has
-// left out of the survey. Its error may be a snooze.
+// left out of the survey. It snoozes after every few, so that a large table exceeds no timeout. The
+// error is sdk.ErrTooLarge if the directories are too many for a checkpoint.
 func (o *output) surveyLate(ctx context.Context, parts []dividedPartition) ([]string, error) {
 	var done lateSurvey
-	if _, err := sdk.Saved(ctx, &done); err != nil {
+	if _, err := sdk.Saved(ctx, &done); err != nil || done.Partitions == len(parts) {
+		return done.Dirs, err
+	}
+	end := min(done.Partitions+parallelWrites, len(parts))
+	files, err := inParallel(ctx, parts[done.Partitions:end], o.survey)
+	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	for batch := range slices.Chunk(parts[done.Partitions:], parallelWrites) {
-		files, err := inParallel(ctx, batch, o.survey)
-		if err != nil {
-			return nil, err
-		}
-		names := export.Names(slices.Concat(files...))
-		done.Dirs = o.layout.Beside(append(names, done.Dirs...)...).Dirs
-		done.Partitions += len(batch)
-		switch err := sdk.Save(ctx, done); {
-		case errors.Is(err, sdk.ErrTooLarge): // so this attempt has to finish the survey
-		case err != nil:
-			return nil, err
-		case time.Since(began) >= lateSurveyTime:
-			return nil, sdk.Snooze(0)
-		}
+	names := export.Names(slices.Concat(files...))
+	done.Dirs = o.layout.Beside(append(names, done.Dirs...)...).Dirs
+	done.Partitions = end
+	if err := sdk.Save(ctx, done); err != nil || end == len(parts) {
+		return done.Dirs, err
 	}
-	return done.Dirs, nil
-}
-
-// saveScope stores a job's scope for its forks, and returns the name of the record, if there is one.
-// The directories may be too many for the input of every task.
-func saveScope(ctx context.Context, d export.Destination, tables string, scope claim.Scope) (string, error) {
-	if !d.Claim.Owner.IsJob() {
-		return "", nil
-	}
-	history, err := historyOf(d, tables)
-	if err != nil {
-		return "", err
-	}
-	name, err := history.SaveScope(ctx, scope)
-	if d.LacksHistory(err) {
-		return "", nil
-	}
-	return name, err
-}
-
-// loadScope is the scopeSource of a task that knows only the directories of its own partition.
-func (p *dividedPartition) loadScope(ctx context.Context, d export.Destination) (claim.Scope, error) {
-	if p.SavedScope == "" {
-		return claim.Scope{}, nil
-	}
-	history, err := historyOf(d, p.Store)
-	if err != nil {
-		return claim.Scope{}, err
-	}
-	scope, err := history.LoadScope(ctx, p.SavedScope)
-	if d.LacksHistory(err) {
-		return claim.Scope{}, nil
-	}
-	return scope, err
+	return nil, sdk.Snooze(0)
 }

@@ -18,6 +18,12 @@ func (o *output) takeTurn(ctx context.Context, d export.Destination, tables stri
 	return d.Claim.Take(ctx, scope, func() error { return o.admit(ctx, d, tables, scope) })
 }
 
+// takeTurnAt is takeTurn for a task that knows only some of the export's directories.
+func (o *output) takeTurnAt(ctx context.Context, d export.Destination, tables string, dirs []string) error {
+	part := o.layout.Beside(dirs...)
+	return d.Claim.TakePart(ctx, part, func() error { return o.admit(ctx, d, tables, part) })
+}
+
 // turnOf returns the value of partition.Turn for an export that has taken its turn.
 func turnOf(d export.Destination) string {
 	if !d.Claim.Owner.IsJob() {
@@ -73,35 +79,24 @@ func historyOf(d export.Destination, tables string) (_ claim.History, err error)
 	return claim.OpenHistory(tables, d.Folder)
 }
 
-// scopeSource returns the scope of a whole export, which has no directories if they are unknown.
-type scopeSource func(context.Context, export.Destination) (claim.Scope, error)
-
-func knownScope(scope claim.Scope) scopeSource {
-	return func(context.Context, export.Destination) (claim.Scope, error) { return scope, nil }
-}
-
 // resume opens the destination for a step after "begin". In a fork from such a step, the turn is the
-// original job's, so each task takes the fork's own unless it has it. That cannot tell a lost turn
-// from one that is yet to be taken, so ReplacedRows rejects such a fork instead.
-func (o *output) resume(ctx context.Context, p partition, scopeOf scopeSource) (export.Destination, error) {
+// original job's, so the fork has none; see lacksTurn. ReplacedRows rejects such a fork instead.
+func (o *output) resume(ctx context.Context, p partition) (export.Destination, error) {
 	d, err := o.open(ctx, p.Folder, p.Turn)
 	isFork := p.Turn != "" && p.Turn != turnOf(d)
 	if err != nil || !isFork || o.stated {
 		return d, err
 	}
-	scope, err := scopeOf(ctx, d)
-	if err != nil || len(scope.Dirs) == 0 {
-		d.Turn = "" // the last step takes the turn, and has the notice
-		return d, err
-	}
-	if err := o.takeTurn(ctx, d, p.Store, scope); err != nil {
-		return d, err
-	}
-	d.Turn = turnOf(d)
+	d.Turn = ""
 	notice.In(ctx).At("output").Add("the job was forked in the middle of its export, "+
 		"so another export may have mixed its files with these: to rule that out, fork from the step prepare", 0)
 	return d, nil
 }
+
+// lacksTurn reports whether the step "begin" has not taken the job's turn, as in a fork or on a
+// worker of release 0.6. Each task that changes a part then takes the turn unless the job has it.
+// That cannot tell a lost turn from one that is yet to be taken, but it rejects an outdated retry.
+func lacksTurn(d export.Destination) bool { return d.Claim.Owner.IsJob() && d.Turn == "" }
 
 // withdrawSuccess removes _SUCCESS at the start of an export, because programs of release 0.6 take
 // its absence for a failure. A retry leaves it, since it may be that of a later export.
@@ -182,7 +177,7 @@ func complete(ctx context.Context, d export.Destination, tables string, scope cl
 
 // conclude completes the export during its turn, and then writes _SUCCESS.
 func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, publish publisher) error {
-	d, err := o.resume(ctx, p, knownScope(scope))
+	d, err := o.resume(ctx, p)
 	if err != nil {
 		return err
 	}

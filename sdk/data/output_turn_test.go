@@ -75,7 +75,7 @@ func (g *gate) bucket(dir string) string {
 }
 
 // gatedWorker has points such as "write" and "after write".
-func (s site) gatedWorker() *gate {
+func (s site) gatedWorker(inner ...sdk.Interceptor) *gate {
 	g := newGate()
 	stops := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		step := path.Base(sdk.Info(ctx).Step)
@@ -88,7 +88,7 @@ func (s site) gatedWorker() *gate {
 		}
 		return result, g.pass("after " + step)
 	}
-	s.startWorker(sdk.WorkerConfig{Slots: 8, Interceptors: []sdk.Interceptor{stops}},
+	s.startWorker(sdk.WorkerConfig{Slots: 8, Interceptors: append([]sdk.Interceptor{stops}, inner...)},
 		flatSales, salesByDay, replacedSales, calledSales, regionSales)
 	return g
 }

@@ -43,7 +43,7 @@ type state string
 const (
 	staging   state = "staging"   // it writes hidden files
 	waiting   state = "waiting"   // it waits for its turn
-	entering  state = "entering"  // it checks that no other export takes the turn at the same time
+	entering  state = "entering"  // it keeps others from taking the turn while it takes its own
 	holding   state = "holding"   // it may change the parts in its scope
 	finishing state = "finishing" // it is about to write _SUCCESS
 )

@@ -59,11 +59,6 @@ func (h History) prefix(started time.Time) string {
 	return fmt.Sprintf("%s%016x-", dayDir(started), xxhash.Sum64String(path.Clean(h.folder)))
 }
 
-// recordName is the same for a day's records of one kind and scope, so the last replaces the others.
-func (h History) recordName(t time.Time, kind string, scope Scope) string {
-	return fmt.Sprintf("%s%016x", h.prefix(t), xxhash.Sum64String(fmt.Sprint(kind, scope)))
-}
-
 // Lineage is a job and then its ancestors. It is empty if the cluster does not tell.
 type Lineage []*apiv1.KnownJob
 
@@ -85,28 +80,15 @@ func (h History) Add(ctx context.Context, jobs Lineage, scope Scope) error {
 	for _, job := range jobs {
 		r.Jobs = append(r.Jobs, job.GetId())
 	}
-	name := h.recordName(time.UnixMilli(r.StartedMS), "", scope)
+	name := fmt.Sprintf("%s%016x", h.prefix(time.UnixMilli(r.StartedMS)), xxhash.Sum64String(fmt.Sprint(scope)))
 	return writeJSON(ctx, h.store, name, r, true)
 }
 
 // AddComplete records when the newest part of a job's complete export was written. Any newer part in
 // its scope is of another export.
 func (h History) AddComplete(ctx context.Context, scope Scope, newestPart time.Time) error {
-	name := h.recordName(time.Now(), "complete", scope)
+	name := fmt.Sprintf("%s%016x", h.prefix(time.Now()), xxhash.Sum64String(fmt.Sprint("complete", scope)))
 	return writeJSON(ctx, h.store, name, record{Scope: scope, NewestPart: newestPart}, false)
-}
-
-// SaveScope adds a record that has only a scope, and returns its name. It affects no retry.
-func (h History) SaveScope(ctx context.Context, scope Scope) (string, error) {
-	name := h.recordName(time.Now(), "scope", scope)
-	return name, writeJSON(ctx, h.store, name, record{Scope: scope}, true)
-}
-
-// LoadScope returns what SaveScope has stored, or the zero value if that has expired.
-func (h History) LoadScope(ctx context.Context, name string) (Scope, error) {
-	var r record
-	err := readJSON(ctx, h.store, name, &r)
-	return r.Scope, err
 }
 
 // Outdated returns the error of a retry that would replace the described export.

@@ -38,6 +38,30 @@ func (c Claim) Take(ctx context.Context, scope Scope, admit func() error) error 
 			return err
 		}
 	}
+	if err := c.displace(ctx, others, scope, admit); err != nil || !c.Owner.IsJob() {
+		return err
+	}
+	own.State = holding
+	return c.write(ctx, own)
+}
+
+// TakePart is Take for a task of a job that knows only its own part of the scope. Other jobs then
+// wait for the whole destination, until a call of Take narrows the claim. But only the exports that
+// overlap the part lose their turns, so those of other directories can still be retried.
+func (c Claim) TakePart(ctx context.Context, part Scope, admit func() error) error {
+	own, others, err := c.read(ctx)
+	if err != nil || own.State == holding {
+		return err
+	}
+	own.Scope = Scope{Format: part.Format, Dirs: []string{""}, Recursive: true}
+	if others, err = c.enter(ctx, own, others); err != nil || len(part.Dirs) == 0 {
+		return err
+	}
+	return c.displace(ctx, others, part, admit)
+}
+
+// displace ends the turns of other exports at a scope, if admit agrees.
+func (c Claim) displace(ctx context.Context, others []entry, scope Scope, admit func() error) error {
 	if err := admit(); linked.Attempts.IsPermanent(err) {
 		return errors.Join(err, c.Release(ctx))
 	} else if err != nil {
@@ -50,11 +74,7 @@ func (c Claim) Take(ctx context.Context, scope Scope, admit func() error) error 
 			}
 		}
 	}
-	if !c.Owner.IsJob() {
-		return nil
-	}
-	own.State = holding
-	return c.write(ctx, own)
+	return nil
 }
 
 // enter returns the other claims once none is ahead. Of two exports that enter together, at least

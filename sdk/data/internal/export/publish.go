@@ -32,8 +32,7 @@ type Destination struct {
 	Folder string
 	Layout Layout
 	Claim  claim.Claim
-	// Turn is the ID under which a job has taken its turn. It is "" before that, without a job, and
-	// if a worker of release 0.6 has begun the export.
+	// Turn is the ID under which a job has taken its turn. It is "" before that, and without a job.
 	Turn string
 	// Stated is set for ReplacedRows. The other forms must keep the programs of release 0.6 working.
 	Stated bool
