@@ -235,12 +235,12 @@ func large(nemeses []string, seed uint64) []Cell {
 	return cells
 }
 
-// secureUpgrades are the workloads that are upgraded from the newest release with TLS and tokens.
+// secureUpgrades are the workloads that are upgraded from the previous release with TLS and tokens.
 var secureUpgrades = []string{"functions", "files", "map-reduce"}
 
 // upgraded pairs each workload that older releases support with one upgrade nemesis: the one that
-// it names, or else the next in turn. Those workloads are also upgraded from the newest release, which
-// most users have, and the basic ones from every release.
+// it names, or else the next in turn. Those workloads are also upgraded from the previous release,
+// which most users have, and the basic ones from every release.
 func upgraded(upgrades []string) (cells []Cell) {
 	releases := nemesis.Releases()
 	newest := "upgrade-" + releases[len(releases)-1]
