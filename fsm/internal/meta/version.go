@@ -18,7 +18,7 @@ const (
 	Version6 = 6 // commit ea29e96
 	Version7 = 7 // commit 7236bd8
 	Version8 = 8 // commit 541f3c9e
-	Version9 = 9 // open: no release has it yet
+	Version9 = 9 // release 0.7
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
