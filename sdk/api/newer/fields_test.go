@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,8 @@ import (
 // and the names in rows that no request has.
 func undeclared(t *testing.T, table []Row) (missing, unused []string) {
 	known := map[string]bool{}
-	for _, file := range []string{"testdata/0.6.txt", "testdata/later.txt"} {
+	files, _ := filepath.Glob("testdata/*.txt")
+	for _, file := range files {
 		content, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
