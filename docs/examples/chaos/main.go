@@ -17,6 +17,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -43,16 +45,24 @@ func work(ctx context.Context, client *sdk.Client, handler sdk.Func[int, struct{
 	return worker.Run(ctx)
 }
 
-// load submits the orders 0, 1, 2 and so on.
+// load submits the orders 0, 1, 2 and so on. It has several submitters, because the test withholds
+// an acknowledgment for seconds, and the faults during that time would otherwise meet no work.
 func load(ctx context.Context, client *sdk.Client) error {
-	for order := 0; ctx.Err() == nil; order++ {
-		key := sdk.JobKey(fmt.Sprint("charge/", order))
-		if _, err := charge.Submit(context.WithoutCancel(ctx), client, order, key); err != nil {
-			return err
-		}
-		time.Sleep(10 * time.Millisecond)
+	var orders atomic.Int64
+	var submitters sync.WaitGroup
+	errs := make([]error, 8)
+	for i := range errs {
+		submitters.Go(func() {
+			for ctx.Err() == nil && errs[i] == nil {
+				order := int(orders.Add(1) - 1)
+				key := sdk.JobKey(fmt.Sprint("charge/", order))
+				_, errs[i] = charge.Submit(context.WithoutCancel(ctx), client, order, key)
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
 	}
-	return nil
+	submitters.Wait()
+	return errors.Join(errs...)
 }
 
 // check requires one payment for each job.
