@@ -33,6 +33,9 @@ func run(args []string) error {
 		worker.Register(wordCount)
 		return worker.Run(ctx)
 	}
+	if len(args) > 1 {
+		return fmt.Errorf("got %d arguments: put the pattern in quotes", len(args))
+	}
 	job, err := wordCount.Submit(ctx, client, args[0])
 	if err != nil {
 		return err
