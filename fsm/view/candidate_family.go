@@ -164,10 +164,27 @@ func (c Candidate) stepHasEffects(step *dag.Step, i uint32) bool {
 	case step.Undo == nil:
 		return false
 	case step.Single():
-		return s.State == record.TaskSuccess || s.Fence != (record.Fence{}) || s.Tries > 0
+		return s.State == record.TaskSuccess || c.isUncertain(i)
 	}
 	b := c.z.v.Disk.Get(record.KeyGroup(c.ID, i))
 	return b != nil && job.DecodeGroup(b).Next > 0
+}
+
+// isUncertain reports whether a step's only task is compensated although it has not succeeded.
+func (c Candidate) isUncertain(step uint32) (uncertain bool) {
+	s := &c.j.Steps[step]
+	if c.z.v.State.Version >= meta.VersionUnknownOutcomes {
+		return s.Fence != (record.Fence{}) || s.Tries > 0
+	}
+	// Until then, an attempt that has returned an error counts as having had no effect.
+	uncertain = s.State == record.TaskStarted
+	low := record.KeyAttempts(c.j.Ref(step))
+	c.z.v.Disk.Scan(low, record.KeyAttempt(c.j.Ref(step), job.StepErrorNumber), func(_, b []byte) bool {
+		a := job.DecodeAttempt(b)
+		uncertain = uncertain || a.Round == c.j.Round && a.Why.Interrupted()
+		return !uncertain
+	})
+	return uncertain
 }
 
 // HoldsAwaitedKey reports whether other jobs wait for a unique key that this one holds.

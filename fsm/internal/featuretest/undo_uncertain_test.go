@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -21,6 +22,22 @@ func chargeGraph(t *testing.T, o dag.Options) *dag.Graph {
 	return g
 }
 
+// wantPreview checks whether a dry run says that a cancellation would compensate a job.
+func (s *undoScenario) wantPreview(id record.JobID, want bool) {
+	s.t.Helper()
+	v := s.M.View()
+	defer v.Close()
+	if got, err := v.Summarizer().Test(id, fsm.Candidate.HasEffects); got != want || err != nil {
+		s.t.Errorf("HasEffects is %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestUncertain_PreviewBeforeTheUpgradeIncludesARunningTask(t *testing.T) {
+	s := newUndoScenario(t, meta.Version8)
+	s.Apply(fsmtest.Submit("a", chargeGraph(t, dag.Options{}), "1"))
+	s.wantPreview(jobA, true)
+}
+
 func TestUncertain_UpgradeCoversABackoffAndLeavesEndedJobsAlone(t *testing.T) {
 	s := newUndoScenario(t, meta.Version8)
 	jobB := fsmtest.JobID("B")
@@ -28,8 +45,10 @@ func TestUncertain_UpgradeCoversABackoffAndLeavesEndedJobsAlone(t *testing.T) {
 		r := s.Apply(fsmtest.Submit(name, chargeGraph(t, dag.Options{}), "1"))
 		s.Apply(fsmtest.Failure(r.Grants[0], "connection reset", false))
 	}
+	s.wantPreview(jobA, false)
 	s.do("", fsmtest.Cancel(jobA))
 	s.do("", kernel.FinishUpgrade(meta.Version9))
+	s.wantPreview(jobB, true)
 	s.do("-charge()", fsmtest.Cancel(jobB))
 	s.is(jobA, "CANCELED")
 	s.is(jobB, "CANCELED UNDONE")
