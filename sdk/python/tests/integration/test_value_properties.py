@@ -336,9 +336,15 @@ def is_conversion(sent, arrived):
         return len(sent) == len(arrived) and all(map(is_conversion, sent, arrived))
     if type(sent) is type(arrived) is dict:
         return is_conversion(list(sent.items()), list(arrived.items()))
-    if isinstance(sent, pydantic.BaseModel):
-        return only_gains_decimals(describe(sent), describe(arrived))
-    return describe(sent) == describe(arrived)
+    return only_gains_decimals(describe(sent), describe(arrived))
+
+
+def test_the_oracle_allows_only_an_equal_decimal_and_only_in_a_model():
+    outer = dataclasses.make_dataclass("Outer", ["a"])
+    inner = pydantic.create_model("Inner", b=(Any, None))
+    assert is_conversion(outer(inner(b=5)), outer(inner(b=Decimal(5))))
+    assert not is_conversion(outer(inner(b=5)), outer(inner(b=Decimal(6))))
+    assert not is_conversion(outer(5), outer(Decimal(5)))
 
 
 def fields_of(value):
