@@ -236,7 +236,7 @@ export const cases = {
   "order of delays": async (s) => {
     const l = await seen(s);
     await s.add(0, { delay: 1e9 });
-    // The case must not end after 5 s: Bull then polls for results, and throws if it is closed meanwhile.
+    // The case must not end at the 5 s mark, when Bull polls: closing it during a poll throws.
     const origin = Date.now() + 3000; // the same for all, however long each call takes
     await all(s, await each(s, [3000, 1000, 2000], (offset) => ({ delay: origin + offset - Date.now() })));
     return l;
