@@ -17,6 +17,7 @@ const (
 	JobNotReached = "NOT_REACHED"
 	Compensated   = "COMPENSATED"
 	Abandoned     = "ABANDONED"
+	EffectKept    = "EFFECT_KEPT"
 	KeyPassed     = "KEY_PASSED"
 )
 
@@ -163,6 +164,8 @@ var participles = map[string]string{
 func (p *Preview) Consequences() (all []Consequence) {
 	done := participles[p.action]
 	const passesKey = "pass a key on, so that waiting jobs which are not canceled run"
+	const keepsEffect = "may keep an effect, because a task that waits for another attempt is compensated only " +
+		"if its job ends after `fanfold cluster upgrade finish`"
 	for _, line := range []struct {
 		kind, noun, text       string
 		ifParentFails, harmful bool
@@ -170,11 +173,13 @@ func (p *Preview) Consequences() (all []Consequence) {
 		{kind: Abandoned, noun: "compensation", text: "will be abandoned, which leaves effects in place", harmful: true},
 		{kind: JobReached, noun: "child job", text: "will also be " + done},
 		{kind: Compensated, noun: "job", text: "will be compensated", harmful: true},
+		{kind: EffectKept, noun: "job", text: keepsEffect, harmful: true},
 		{kind: JobNotReached, noun: "related job", text: "will not be " + done, harmful: true},
 		{kind: KeyPassed, noun: "job", text: "will " + passesKey},
 		{kind: ParentFails, noun: "parent job", text: "may fail, or continue without a child", harmful: true},
 		{kind: JobReached, noun: "other job", text: "will be canceled", ifParentFails: true, harmful: true},
 		{kind: Compensated, noun: "other job", text: "will be compensated", ifParentFails: true, harmful: true},
+		{kind: EffectKept, noun: "other job", text: keepsEffect, ifParentFails: true, harmful: true},
 		{kind: Abandoned, noun: "compensation", text: "will be abandoned", ifParentFails: true, harmful: true},
 		{kind: KeyPassed, noun: "job", text: "will " + passesKey, ifParentFails: true},
 	} {

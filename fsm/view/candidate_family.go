@@ -180,11 +180,16 @@ func (c Candidate) isUncertain(step uint32) (uncertain bool) {
 	uncertain = s.State == record.TaskStarted
 	low := record.KeyAttempts(c.j.Ref(step))
 	c.z.v.Disk.Scan(low, record.KeyAttempt(c.j.Ref(step), job.StepErrorNumber), func(_, b []byte) bool {
-		a := job.DecodeAttempt(b)
-		uncertain = uncertain || a.Round == c.j.Round && a.Why.Interrupted()
+		uncertain = uncertain || job.DecodeAttempt(b).InterruptedIn(c.j.Round)
 		return !uncertain
 	})
 	return uncertain
+}
+
+// WouldKeepEffect reports whether the job has a task that waits for another attempt, and that its
+// end would not compensate because the cluster's upgrade is unfinished.
+func (c Candidate) WouldKeepEffect() bool {
+	return c.z.shape(c.j).graph.Undoable() && c.z.v.inference().WouldKeepEffect(c.j)
 }
 
 // HoldsAwaitedKey reports whether other jobs wait for a unique key that this one holds.

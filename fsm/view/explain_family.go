@@ -7,7 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/undo"
 )
@@ -113,7 +112,7 @@ func (x *explainer) compensation() {
 	switch {
 	case u.State == job.CompensationDone:
 		r.Text = "its compensation has finished"
-		if len(uncertain.List(x.v.Disk, x.j, x.v.StoredGraph(x.j.Graph))) > 0 {
+		if len(x.v.uncompensated(x.j)) > 0 {
 			r.Text += ", but is INCOMPLETE: `fanfold job show " + x.j.ID.String() + "` lists the tasks that it left out"
 		}
 		x.add(r)

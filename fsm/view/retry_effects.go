@@ -90,6 +90,7 @@ func (l namedList) String() string { return strings.Join(l.all(), ", ") }
 type effectsWalk struct {
 	v       View
 	family  manage.Ancestry
+	unnoted *uncertain.Inference
 	asked   record.JobID
 	cuts    map[record.TaskRef]uint64 // the entries that a rewind keeps, by function
 	visited map[record.JobID]bool
@@ -104,7 +105,7 @@ type effectsWalk struct {
 // walkRetry examines a retry, whether or not it would be accepted now. cut may be nil.
 func (v View) walkRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWalk {
 	w := &effectsWalk{
-		v: v, family: v.Ancestry(), asked: id, left: effectsBudget,
+		v: v, family: v.Ancestry(), unnoted: v.inference(), asked: id, left: effectsBudget,
 		cuts: map[record.TaskRef]uint64{}, visited: map[record.JobID]bool{},
 	}
 	j := w.family.Job(id)
@@ -221,7 +222,8 @@ func (v View) keyWarnings(j *job.Job) []string {
 
 // repeatsUncertain notes the job's own tasks that are listed as not compensated, and get a new key.
 func (w *effectsWalk) repeatsUncertain(j *job.Job, getsNewKey func(step string) bool) {
-	for _, task := range uncertain.List(w.v.Disk, j, j.Plan.Graph) {
+	tasks := append(uncertain.List(w.v.Disk, j, j.Plan.Graph), w.unnoted.OfJob(j)...)
+	for _, task := range tasks {
 		w.left--
 		if task.Job == j.ID && getsNewKey(task.Step) {
 			w.repeats.add(maxEffectsNamed, "step "+task.Step+w.of(j)+" (not compensated, may have had an effect)")
@@ -296,7 +298,9 @@ func (w *effectsWalk) restartsLoop(j *job.Job, earlierRuns uint64) {
 // replaced says that all of their successful tasks run again.
 func (w *effectsWalk) eachChild(j *job.Job, i uint32, replaced bool, f func(record.TaskRef, []byte, *job.Job)) {
 	sp := &j.Plan.Steps[i]
-	allCertain := len(uncertain.List(w.v.Disk, j, j.Plan.Graph)) == 0
+	// The children of a list share their graph, so one stands for all if that graph can repeat
+	// nothing. Only their uncertain tasks differ, and the parent lists those.
+	alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached && w.allCertain(j)
 	prefix := record.KeyChild(j.Ref(i))
 	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, link []byte) bool {
 		at := record.ParseChild(k)
@@ -305,15 +309,17 @@ func (w *effectsWalk) eachChild(j *job.Job, i uint32, replaced bool, f func(reco
 			return false
 		}
 		f(at, link, c)
-		// The children of a list share their graph, so one stands for all if that graph can repeat
-		// nothing. Only their uncertain tasks differ, and the parent lists those.
-		alike := sp.Step.Kind == dag.StepJobs && !sp.Opts.Detached && allCertain
 		if !alike || c == nil || !onlyTasks(c.Plan.Graph) {
 			return true
 		}
 		g := c.Plan.Graph
 		return (replaced || g.Undoable()) && slices.ContainsFunc(g.Steps, irreversible)
 	})
+}
+
+// allCertain reports whether a job lists no task as not compensated.
+func (w *effectsWalk) allCertain(j *job.Job) bool {
+	return len(uncertain.List(w.v.Disk, j, j.Plan.Graph)) == 0 && len(w.unnoted.OfFamily(j)) == 0
 }
 
 func onlyTasks(g *dag.Graph) bool {

@@ -14,5 +14,17 @@ func (v View) NotCompensated(id record.JobID) (tasks []uncertain.Task, err error
 	if j == nil {
 		return nil, job.ErrNotFound
 	}
-	return uncertain.List(v.Disk, j, v.StoredGraph(j.Graph)), nil
+	return v.uncompensated(j), nil
+}
+
+func (v View) uncompensated(j *job.Job) []uncertain.Task {
+	g := v.StoredGraph(j.Graph)
+	if !g.Compensable() {
+		return nil
+	}
+	return append(uncertain.List(v.Disk, j, g), v.inference().OfFamily(j)...)
+}
+
+func (v View) inference() *uncertain.Inference {
+	return uncertain.NewInference(v.Disk, v.StoredGraph, v.State.Version)
 }

@@ -189,6 +189,9 @@ func (e *effects) noteEnd(c fsm.Candidate, s share) {
 	if c.HasEffects() {
 		e.note(glance.Compensated, c, s)
 	}
+	if c.WouldKeepEffect() {
+		e.note(glance.EffectKept, c, s)
+	}
 	if c.HoldsAwaitedKey() {
 		e.note(glance.KeyPassed, c, s)
 		e.passesKey = true

@@ -66,6 +66,9 @@ type Attempt struct {
 	Err   *fsmpb.Error // nil if Why says everything
 }
 
+// InterruptedIn reports whether the attempt belongs to a round of its job, and was interrupted.
+func (a *Attempt) InterruptedIn(round uint32) bool { return a.Round == round && a.Why.Interrupted() }
+
 func (a *Attempt) Encode() []byte {
 	e := record.NewEncoder(64 + len(a.Worker) + len(a.Err.GetMessage()) + len(a.Err.GetStack()))
 	e.Byte(byte(a.Why))

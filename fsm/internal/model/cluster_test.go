@@ -10,9 +10,12 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // node is the real state machine on a file system in memory.
@@ -81,5 +84,14 @@ func (n *node) restart(fromSnapshot bool) {
 	}
 	if after := must(n.Hash()); after != before {
 		panic(fmt.Errorf("the state hash changed with a restart: %s, was %s", after, before))
+	}
+}
+
+// checkNothingInferred panics if a job is taken for one that has ended under an older cluster version,
+// and so lists a task that was compensated or had no effect.
+func checkNothingInferred(v *fsm.View, id record.JobID) {
+	inference := uncertain.NewInference(v.Disk, v.StoredGraph, meta.Version)
+	if tasks := inference.OfJob(job.ReadJob(v.Disk, id)); len(tasks) > 0 {
+		panic(fmt.Sprintf("step %s is listed without a note: %s", tasks[0].Step, tasks[0].Reason()))
 	}
 }

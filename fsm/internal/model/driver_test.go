@@ -242,6 +242,7 @@ func (d *driver) observe(round *model.Round, r *txn.Result) {
 				j = d.discover(seen, look)
 			}
 			j.view = seen
+			checkNothingInferred(v, id)
 			if j.state != seen.State.String() || seen.State == record.JobSuccess {
 				j.state = seen.State.String()
 				state := model.JobState{Job: j.name, State: j.state}

@@ -15,7 +15,7 @@ const maxListed = 1000
 type Task struct {
 	Job     record.JobID
 	Step    string
-	Key     string // its idempotency key; "" with FunctionCaught
+	Key     string // its idempotency key; "" with FunctionCaught and Unexamined
 	Outcome Outcome
 	More    bool // further tasks were left out after this one
 }
@@ -27,6 +27,8 @@ func (t *Task) Reason() string {
 		return "it failed, but an attempt may have had its effect"
 	case FunctionCaught:
 		return "the job continued without this function, whose compensations have not run"
+	case Unexamined:
+		return "the job has too many items and child jobs to tell whether any has kept its effect"
 	}
 	return "it was stopped before its outcome was known"
 }

@@ -8,6 +8,7 @@
 //
 // note.go writes the notes, list.go reads them for users, and report.go carries them beyond the
 // job's run and up to its ancestors. index.go lets the list of problems find their jobs.
+// inference.go and evidence.go find what they can about tasks that ended before that version.
 package uncertain
 
 import (
@@ -31,6 +32,8 @@ const (
 	// FunctionCaught means that a graph has continued without a function that has compensations. It
 	// occurs only in lists.
 	FunctionCaught Outcome = 3
+	// Unexamined stands for the tasks that were too many for an Inference. It occurs only in lists.
+	Unexamined Outcome = 4
 )
 
 // keyNotes returns the prefix of a job's notes. The step, the generation of its idempotency key and
@@ -39,8 +42,12 @@ func keyNotes(id record.JobID) []byte { return append(record.KeyData(id, record.
 
 // keyStep returns the prefix of the notes that belong to a step's current idempotency keys.
 func keyStep(r job.Reader, j *job.Job, step uint32) []byte {
-	key := record.BigEndian.AppendUint32(keyNotes(j.ID), step)
-	return record.BigEndian.AppendUint32(key, j.TimesUndone(r, step, j.Plan.Steps[step].Step))
+	return keyGeneration(j.ID, step, j.TimesUndone(r, step, j.Plan.Steps[step].Step))
+}
+
+func keyGeneration(id record.JobID, step, generation uint32) []byte {
+	key := record.BigEndian.AppendUint32(keyNotes(id), step)
+	return record.BigEndian.AppendUint32(key, generation)
 }
 
 func keyNote(r job.Reader, j *job.Job, ref record.TaskRef) []byte {

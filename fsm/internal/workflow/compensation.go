@@ -135,7 +135,7 @@ func wasInterrupted(t *txn.Tx, j *job.Job, ref record.TaskRef) (interrupted bool
 		if _, n := record.ParseAttempt(k); n == job.StepErrorNumber {
 			return
 		}
-		if a := job.DecodeAttempt(bytes.Clone(v)); a.Round == j.Round && a.Why.Interrupted() {
+		if job.DecodeAttempt(bytes.Clone(v)).InterruptedIn(j.Round) {
 			interrupted = true
 		}
 	})

@@ -740,7 +740,8 @@ type BulkEffect struct {
 	// What happens to the jobs. PARENT_FAILS: they may fail, because they lose a child. REACHED: the
 	// action also applies to them. NOT_REACHED: they belong to a selected job, but stay as they are.
 	// COMPENSATED: their compensation starts. ABANDONED: their compensation is given up. KEY_PASSED:
-	// they release a key that other jobs wait for.
+	// they release a key that other jobs wait for. EFFECT_KEPT: a task that waits for another attempt
+	// is not compensated, because the cluster version is below 9.
 	Kind          string     `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	IfParentFails bool       `protobuf:"varint,2,opt,name=if_parent_fails,json=ifParentFails,proto3" json:"if_parent_fails,omitempty"`
 	Count         *BulkCount `protobuf:"bytes,3,opt,name=count,proto3" json:"count,omitempty"`
