@@ -335,6 +335,9 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		if err := o.takeTurn(ctx, d, p.Store, o.layout.Beside("")); err != nil {
 			return File{}, err
 		}
+		if err := noticeRetryWithoutTurn(ctx, d); err != nil {
+			return File{}, err
+		}
 		d.Turn = turnOf(d)
 	}
 	defer d.KeepTurn(ctx)()

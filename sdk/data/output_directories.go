@@ -210,6 +210,9 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		if err := o.takeTurnAt(ctx, d, p.Store, nil); err != nil {
 			return nil, err
 		}
+		if err := noticeRetryWithoutTurn(ctx, d); err != nil {
+			return nil, err
+		}
 		d.Turn = turnOf(d)
 	}
 	defer d.KeepTurn(ctx)()

@@ -98,6 +98,18 @@ func (o *output) resume(ctx context.Context, p partition) (export.Destination, e
 // That cannot tell a lost turn from one that is yet to be taken, but it rejects an outdated retry.
 func lacksTurn(d export.Destination) bool { return d.Claim.Owner.IsJob() && d.Turn == "" }
 
+// noticeRetryWithoutTurn is for an export that writes its parts in place, and lacks a turn. It
+// cannot tell whether another export has replaced the parts that it wrote before a retry. Failing
+// would break the retries that were right under release 0.6.
+func noticeRetryWithoutTurn(ctx context.Context, d export.Destination) error {
+	jobs, err := d.Claim.Owner.Lineage(ctx)
+	if len(jobs) > 0 && jobs[0].GetRetried() {
+		notice.In(ctx).At("output").Add("the export began without a turn, as under release 0.6, so another export "+
+			"may have mixed its files with these before the retry: to rule that out, submit a new job", 0)
+	}
+	return err
+}
+
 // withdrawSuccess removes _SUCCESS at the start of an export, because programs of release 0.6 take
 // its absence for a failure. A retry leaves it, since it may be that of a later export.
 func (o *output) withdrawSuccess(ctx context.Context, d export.Destination) error {

@@ -115,3 +115,20 @@ func TestExport_ThatAnOldWorkerBeganReplacesNoLaterOne(t *testing.T) {
 		}
 	})
 }
+
+func TestExport_ThatAnOldWorkerBeganHasANoticeOnlyAfterARetry(t *testing.T) {
+	const text = "may have mixed its files"
+	for _, form := range []string{"Written", "WrittenRows"} {
+		onSite(t, func(s site) {
+			g := s.gatedWorker(withoutTurn)
+			var logged func() string
+			s.client, logged = loggingClient(s.T, s.cluster)
+			s.must(s.outcome(exportForms[form](s, clockedBucket(s.TempDir(), 0), "first")))
+			if got := logged(); strings.Contains(got, text) {
+				s.Errorf("%s has a notice without a retry: %s", form, got)
+			}
+			s.must(s.retried(s.failedExport(g, "write", form, clockedBucket(s.TempDir(), 0))))
+			s.wantText(logged(), text)
+		})
+	}
+}
