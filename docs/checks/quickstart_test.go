@@ -91,8 +91,13 @@ func (r reader) pasteProgram() {
 // output runs a command that must succeed, and returns its combined output.
 func output(t *testing.T, dir string, env []string, command ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // enough for a cold cache on a busy machine
-	defer cancel()
+	// A build from a cold cache shares the processors with all other tests, so no fixed time suffices.
+	ctx := t.Context()
+	if deadline, ok := t.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-5*time.Second)) // in time to report its output
+		defer cancel()
+	}
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir, cmd.Env = dir, env
 	out, err := cmd.CombinedOutput()
