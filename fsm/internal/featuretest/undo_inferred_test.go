@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -155,6 +156,24 @@ func TestUncertain_ListsNoRepeatedRejection(t *testing.T) {
 	l.run(fsmtest.Submit("a", chargesGraph(t, "task", 1), `["rejected"]`))
 	l.run(fsmtest.Retry(jobA))
 	l.wantRemainingListed()
+}
+
+func TestUncertain_SaysThatItHasNotExaminedAllChildren(t *testing.T) {
+	l := newChargeLedger(t, meta.Version8)
+	l.run(fsmtest.Submit("a", chargesGraph(t, "children", 2), `["ok"]`))
+	l.run(fsmtest.Cancel(jobA))
+	v := l.M.View()
+	defer v.Close()
+	parent := job.ReadJob(v.Disk, jobA)
+	inference := uncertain.NewInference(v.Disk, v.StoredGraph, meta.Version8)
+	for range 5000 { // the calls share the limit, so one child stands for many
+		if tasks := inference.OfFamily(parent); len(tasks) > 0 {
+			t.Fatalf("within the limit, the list is %v", tasks)
+		}
+	}
+	if tasks := inference.OfFamily(parent); len(tasks) != 1 || !tasks[0].More {
+		t.Errorf("beyond the limit, the list is %v, want a mark that it is cut", tasks)
+	}
 }
 
 func TestUncertain_PreviewSaysWhetherAnEffectWouldRemain(t *testing.T) {
