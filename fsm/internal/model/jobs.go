@@ -423,7 +423,9 @@ func (w *world) stop(s *step) {
 		if (t.state == running || t.state == ready && s.state == active) && t.child != nil && !s.Options.Detached && s.undoes == nil {
 			w.end(t.child, "CANCELED")
 		}
-		queued := t.state == ready && (s.state == active || s.Kind == dag.StepTask)
+		// After a retry, a task that has run can be blocked. The job's end cancels it, but a race skips it.
+		blockedAtEnd := s.Kind == dag.StepTask && s.state == blocked && s.job.ended()
+		queued := t.state == ready && (s.state == active || blockedAtEnd)
 		if s.Undo != nil && t.ran && (queued || t.state == backoff) {
 			t.unknown = true
 		}
