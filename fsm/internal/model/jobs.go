@@ -427,7 +427,9 @@ func (w *world) stop(s *step) {
 		blockedAtEnd := s.Kind == dag.StepTask && s.state == blocked && s.job.ended()
 		queued := t.state == ready && (s.state == active || blockedAtEnd)
 		if s.Undo != nil && t.ran && (queued || t.state == backoff) {
-			t.unknown = true
+			// A retry can decide a race at once, before or after it has queued the loser.
+			justRetried := s.Kind == dag.StepTask && t.firstAt == 0 && !s.job.ended()
+			t.unknown = t.unknown || !justRetried || w.choose(s.job, 2) == 0
 		}
 		if t.state == running || t.state == backoff {
 			t.unknown = t.unknown || len(t.leases) > 0
