@@ -92,6 +92,9 @@ func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
 		r = manage.MayRetryChild(a, j)
 	}
 	if r == nil {
+		r = manage.MayRetryReplaced(a, j)
+	}
+	if r == nil {
 		r = v.M.features.WouldReopen(v, a, j)
 	}
 	return r

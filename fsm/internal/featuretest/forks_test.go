@@ -58,7 +58,24 @@ func TestFork_ReplacesAJobOnce(t *testing.T) {
 	s.do("", first) // its response was lost
 	s.rejects(second, "was replaced by")
 	s.rejectsInput("3", "was replaced by")
+	s.rejects(retryWith(jobA, ""), "was replaced by")
 	s.do("", redrive(&fsmpb.StartRedrive{}))
+	s.do("", fsmtest.Purge(fsmtest.JobID("first")))
+	s.rejects(retryWith(jobA, ""), "which has been deleted")
+}
+
+func TestFork_OfAChildLetsItsParentContinueOnlyWithItsResult(t *testing.T) {
+	s := newUndoScenario(t, meta.Version)
+	s.dies = nameSet("pay(1)")
+	s.do("pay(1)", s.submit("1", func(b *dag.Builder) {
+		paid := b.Job("child", fsmtest.Build(t, "child", payout), dag.Step{Input: in})
+		b.Output(b.Task("mail", plainStep(paid)))
+	}))
+	s.forkFrom = s.childOf(jobA, 0)
+	s.do("pay(2)", s.replacement("fork", "2"))
+	s.rejects(retryWith(jobA, ""), "--result")
+	s.forkFrom = jobA
+	s.do("mail(2)", s.fork("rest", "mail", "", map[string][]byte{"child": []byte("2")}))
 }
 
 func TestFork_DoesNotReplaceAJobThatWasRetriedMeanwhile(t *testing.T) {
@@ -81,7 +98,7 @@ func TestFork_OnlyTheLatestRepairStaysInTheDeadLetterQueue(t *testing.T) {
 	s.do("pay'(4)", redrive(&fsmpb.StartRedrive{}))
 }
 
-func TestFork_RedrivesLeaveTheFamilyOfAReplacedJobAlone(t *testing.T) {
+func TestFork_RetriesLeaveTheFamilyOfAReplacedJobAlone(t *testing.T) {
 	for _, replaced := range []string{"parent", "deleted parent", "child"} {
 		for _, topLevel := range []bool{false, true} {
 			s := newUndoScenario(t, meta.Version)
@@ -93,8 +110,8 @@ func TestFork_RedrivesLeaveTheFamilyOfAReplacedJobAlone(t *testing.T) {
 				s.forkFrom = s.childOf(jobA, 0)
 			}
 			s.do("pay(2)", s.replacement("fork", "2"))
-			s.retryWarns(jobA, "was replaced by")
-			s.retryWarns(s.childOf(jobA, 0), "was replaced by")
+			s.rejects(retryWith(jobA, ""), "was replaced by")
+			s.rejects(retryWith(s.childOf(jobA, 0), ""), "was replaced by")
 			if replaced == "deleted parent" {
 				s.do("", fsmtest.Purge(jobA))
 			}

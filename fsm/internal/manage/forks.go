@@ -11,8 +11,8 @@ import (
 
 // A fork does the work of its original under other idempotency keys, so a later retry of the
 // original does it twice. The original therefore records its forks, and a retry warns of them. A
-// fork may also replace the original, which retries by filter then leave alone. All of this is
-// stored in the original's options, so it outlives a fork that retention deletes first.
+// fork may also replace the original, which can then be retried only if the fork fails. All of
+// this is stored in the original's options, so it outlives a fork that retention deletes first.
 
 // maxForksKept limits the forks that a job records.
 const maxForksKept = 20
@@ -46,9 +46,29 @@ func mayTakeOver(a Ancestry, j *job.Job) *refusal.Refusal {
 	r := refuseReplaced(j, replaced)
 	if lookup(a, replaced.Opts.ReplacedBy) == nil {
 		r.Message += ", which has been deleted. If that job did not do the work, " +
-			"a plain `fanfold job retry` removes the mark, and a fork without --replace still works"
+			"run `fanfold job fork " + j.ID.String() + "` without --replace"
 	}
 	return r
+}
+
+// MayRetryReplaced rejects a retry that would do the work of a replacement that is running or may
+// have succeeded. The replacement may be that of j, of an ancestor, or of a descendant.
+func MayRetryReplaced(a Ancestry, j *job.Job) *refusal.Refusal {
+	if !a.Since(meta.VersionForks) {
+		return nil
+	}
+	if r := mayTakeOver(a, j); r != nil {
+		return r
+	}
+	below := lookup(a, j.Opts.ReplacedDescendant)
+	if below == nil || len(below.Opts.ReplacedBy) == 0 || failedReplacement(a, below) != nil {
+		return nil
+	}
+	fork, _ := record.JobIDOf(below.Opts.ReplacedBy)
+	return refusal.New(refusal.CodeConflict,
+		"job %s would resume job %s, which was replaced by job %s. "+
+			"To continue with that job's result, run `fanfold job fork %s --replace --from NEXT --result STEP=VALUE`",
+		j.ID, below.ID, fork, j.ID)
 }
 
 // failedReplacement returns the job that now stands for j, if that has failed or was canceled too.
@@ -110,8 +130,8 @@ func markReplaced(t *txn.Tx, j, by *job.Job) {
 	}
 }
 
-// TakeBackWork removes the marks of a job that runs again, which someone has chosen in spite of the
-// warning. If its replacement has failed, j replaces that one in turn, and replaced is called for it.
+// TakeBackWork removes the marks of a job that runs again. If its replacement has failed, j replaces
+// that one in turn, and replaced is called for it.
 func TakeBackWork(t *txn.Tx, j *job.Job, replaced func(*job.Job)) {
 	if len(j.Opts.ReplacedBy) == 0 && len(j.Opts.ReplacedDescendant) == 0 || !t.Since(meta.VersionForks) {
 		return

@@ -82,7 +82,7 @@ func CompareInput(
 // retried.
 //
 // Refusals: INVALID, TOO_LARGE, CONFLICT (a step may have had an effect or still needs the old
-// input, a branch was decided by it, no step would read the new one, or the job was replaced).
+// input, a branch was decided by it, or no step would read the new one).
 func PlanInputChange(
 	a Ancestry, j *job.Job, input []byte, uncompensated []uncertain.Task,
 ) (*InputChange, *refusal.Refusal) {
@@ -105,7 +105,7 @@ func PlanInputChange(
 	return c, nil
 }
 
-// mayGetInput rejects a new input for a job whose work or input belongs to another job.
+// mayGetInput rejects a new input for a job whose input belongs to another job.
 func mayGetInput(a Ancestry, j *job.Job) *refusal.Refusal {
 	if len(j.Opts.UndoOf) > 0 {
 		return refusal.New(refusal.CodeConflict,
@@ -116,7 +116,7 @@ func mayGetInput(a Ancestry, j *job.Job) *refusal.Refusal {
 			"job %s is part of job %s, which may have to compensate it with the input that it had: fork that job",
 			j.ID, p.ID)
 	}
-	return mayTakeOver(a, j)
+	return nil
 }
 
 // forkCommand returns the command that does in a new job what a retry may not. step may be "".

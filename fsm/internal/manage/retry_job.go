@@ -16,9 +16,9 @@ import (
 // results; the others get fresh attempts. It implements sdk.Client.Retry.
 //
 // Refusals: NOT_FOUND, NOT_ENDED (the job is running), CONFLICT (it has succeeded, is being
-// compensated, is a child job that only its parent can retry, or would overlap another job of its
-// schedule), TYPE_MISMATCH (its tasks are in use with other types), EXISTS (another job holds its
-// unique key, or that of its top-level job). With an input, also those of PlanInputChange.
+// compensated, was replaced, is a child job that only its parent can retry, or would overlap another
+// job of its schedule), TYPE_MISMATCH (its tasks are in use with other types), EXISTS (another job
+// holds its unique key, or that of its top-level job). With an input, also those of PlanInputChange.
 func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
@@ -43,6 +43,9 @@ func MayRetry(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	r := j.MayRetry()
 	if r == nil && t.Since(meta.VersionRerun) {
 		r = MayRetryChild(t, j)
+	}
+	if r == nil {
+		r = MayRetryReplaced(t, j)
 	}
 	if r == nil {
 		r = mayReopen(t, j)

@@ -212,8 +212,8 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 runs again.
 
 The original lists its forks, and a retry of it warns of them. If the fork repairs a failed job,
-pass --replace: the original then leaves the dead-letter queue, and retries by filter skip it. To
-correct only the input, use "fanfold job retry --input" instead.
+pass --replace: the original then leaves the dead-letter queue, and can be retried only if the fork
+fails. To correct only the input, use "fanfold job retry --input" instead.
 
 The fork reuses the result of every step that succeeded, except the given step, compensated
 steps, and the steps that come after either. All other steps run from their start. A branch that
