@@ -16,7 +16,7 @@ import (
 type DeadJob = apiv1.DeadJob
 
 // DeadGroup is a group of dead jobs with the same error fingerprint. Their errors differ only in
-// numbers, IDs, quoted words and email addresses.
+// numbers, IDs and quoted words.
 type DeadGroup = apiv1.DeadGroup
 
 // DeadFilter selects dead jobs. An empty field matches everything.

@@ -76,7 +76,11 @@ func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDea
 	if err != nil {
 		return nil, err
 	}
-	groups, partial, err := v.DeadGroups(ns, filter)
+	list := v.DeadGroups
+	if q.GetIgnoreAddresses() {
+		list = v.DeadGroupsIgnoringAddresses
+	}
+	groups, partial, err := list(ns, filter)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -113,16 +112,21 @@ func (s *server) listRetries(
 	messages := map[string]*fsm.ErrorMessages{}
 	for i := 0; i < len(ids) && left > 0; i++ {
 		err := v.EachRetry(ids[i], func(r fsm.RetryView) bool {
-			fingerprint := fmt.Sprintf("%016x", r.Fingerprint)
+			id := r.Fingerprint
+			if q.GetIgnoreAddresses() {
+				id = r.Group
+			}
+			fingerprint := convert.Fingerprint(id)
 			wanted := q.GetFingerprint()
-			inGroup := wanted == "" || wanted == fingerprint || wanted == convert.Fingerprint(r.OwnFingerprint)
+			inGroup := wanted == "" || wanted == convert.Fingerprint(r.Fingerprint) ||
+				wanted == convert.Fingerprint(r.Group)
 			if cmp.Or(q.GetQueue(), r.Queue) == r.Queue && cmp.Or(q.GetTask(), r.Task) == r.Task && inGroup {
 				if groups[fingerprint] == nil {
 					messages[fingerprint] = new(fsm.ErrorMessages)
 					groups[fingerprint] = &apiv1.RetryGroup{
 						Fingerprint: fingerprint, ErrorType: convert.ValidUTF8(r.ErrorType),
 						Message: convert.ValidUTF8(wording.Message(r.ErrorType, r.Message)), NextMs: r.DueMS,
-						FirstMs: s.cfg.History.FirstSeen(fsm.ErrorGroup{Namespace: ns, ID: r.Fingerprint}),
+						FirstMs: s.cfg.History.FirstSeen(fsm.ErrorGroup{Namespace: ns, ID: id}),
 					}
 				}
 				addRetry(groups[fingerprint], ids[i].String(), r, q.GetFingerprint() != "")

@@ -79,7 +79,7 @@ func (d *dashboard) errorGroups(ctx context.Context, q url.Values, state *pageSt
 	}
 	var dead *apiv1.ListDeadGroupsResponse
 	if !f.Narrowed() {
-		request := &apiv1.ListDeadGroupsRequest{Namespace: f.Namespace, Consistency: stale}
+		request := &apiv1.ListDeadGroupsRequest{Namespace: f.Namespace, Consistency: stale, IgnoreAddresses: true}
 		if dead, err = call(ctx, d.api.ListDeadGroups, request); err != nil {
 			return nil, err
 		}

@@ -135,7 +135,7 @@ type retriesView struct {
 
 func (d *dashboard) retryGroups(ctx context.Context, f filter) (*retriesView, error) {
 	res, err := call(ctx, d.api.ListRetries, &apiv1.ListRetriesRequest{
-		Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Consistency: stale,
+		Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Consistency: stale, IgnoreAddresses: true,
 	})
 	return &retriesView{res, f}, err
 }

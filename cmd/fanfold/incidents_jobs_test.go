@@ -166,6 +166,17 @@ func TestErrors_AddressesAreOneGroup(t *testing.T) {
 			s.Fatalf("the groups are %q", groups)
 		}
 		s.contains(s.run("fanfold bulk retry --dry-run --fingerprint "+groups[0][1]), "3 jobs would be")
+		// Each fingerprint that a program reads selects one customer, as it did in 0.7.
+		for _, list := range []string{"list", "groups"} {
+			field := regexp.MustCompile(`"fingerprint": ?"(\w+)"`)
+			fingerprints := field.FindAllStringSubmatch(s.run("fanfold dead "+list+" -o json"), -1)
+			if len(fingerprints) < 4 {
+				s.Fatalf("dead %s has the fingerprints %q", list, fingerprints)
+			}
+			for _, f := range fingerprints {
+				s.contains(s.run("fanfold bulk retry --dry-run --fingerprint "+f[1]), "1 jobs would be")
+			}
+		}
 		s.broken.Store(false)
 		s.run("fanfold dead retry --fingerprint " + groups[0][1])
 		time.Sleep(5 * time.Second)

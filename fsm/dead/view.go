@@ -27,8 +27,8 @@ type DeadToken struct {
 	ID         record.JobID
 }
 
-// DeadGroup summarizes the dead jobs whose errors have the same job.ErrorGroup, which users
-// know as their fingerprint.
+// DeadGroup summarizes the dead jobs whose errors have the same job.Fingerprint, or the same
+// job.ErrorGroup.
 type DeadGroup struct {
 	Fingerprint       uint64
 	Jobs              uint64
@@ -67,11 +67,24 @@ func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit
 // DeadGroups groups the dead jobs of a namespace that match f by error fingerprint, largest group
 // first. If partial is true, only the newest 100,000 entries were scanned.
 func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGroup, partial bool, err error) {
+	return v.groupDead(namespace, f, func(e *deadJob) uint64 { return e.fingerprint })
+}
+
+// DeadGroupsIgnoringAddresses is like DeadGroups, but groups by job.ErrorGroup.
+func (v View) DeadGroupsIgnoringAddresses(
+	namespace string, f *fsmpb.DeadFilter,
+) (groups []DeadGroup, partial bool, err error) {
+	return v.groupDead(namespace, f, func(e *deadJob) uint64 { return e.groupIn(v.State.Version) })
+}
+
+func (v View) groupDead(
+	namespace string, f *fsmpb.DeadFilter, groupOf func(*deadJob) uint64,
+) (groups []DeadGroup, partial bool, err error) {
 	f = v.State.Filter(f)
 	index := make(map[uint64]int)
 	err = v.eachDead(namespace, DeadToken{}, func(e *deadJob, scanned int) bool {
 		if e.matches(f, v.State.Version) {
-			group := e.groupIn(v.State.Version)
+			group := groupOf(e)
 			i, ok := index[group]
 			if !ok {
 				i = len(groups)
@@ -123,7 +136,7 @@ func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, sca
 func (v View) dead(e *deadJob) DeadView {
 	return DeadView{
 		ID: e.id, FinishedMS: v.State.Shown(e.finishedMS), Workflow: e.workflow, Step: e.step, Queue: e.queue,
-		ErrorType: e.errorType, Message: e.message, Fingerprint: e.groupIn(v.State.Version),
+		ErrorType: e.errorType, Message: e.message, Fingerprint: e.fingerprint,
 	}
 }
 

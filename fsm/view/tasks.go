@@ -196,9 +196,9 @@ type RetryView struct {
 	Queue, Task        string
 	Attempts           uint32 // attempts that have failed
 	DueMS              int64
-	FirstMS, LastMS    int64  // of its first and last kept attempt with this error; 0 if there is none
-	Fingerprint        uint64 // the job.ErrorGroup
-	OwnFingerprint     uint64 // the job.Fingerprint, which filters accept too
+	FirstMS, LastMS    int64 // of its first and last kept attempt with this error; 0 if there is none
+	Fingerprint        uint64
+	Group              uint64 // the job.ErrorGroup, which filters accept too
 	ErrorType, Message string // empty for a task that snoozed before any failure
 }
 
@@ -251,8 +251,8 @@ func (v View) eachRetry(j *job.Job, g *dag.Graph, i uint32, f func(RetryView) bo
 		firstMS, lastMS := v.errorTimes(ref, group)
 		return f(RetryView{
 			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
-			Fingerprint: group, ErrorType: e.GetType(), Message: refusal.Truncate(e.GetMessage(), errorPrefixBytes),
-			OwnFingerprint: job.Fingerprint(e), FirstMS: firstMS, LastMS: lastMS,
+			Fingerprint: job.Fingerprint(e), Group: group, FirstMS: firstMS, LastMS: lastMS,
+			ErrorType: e.GetType(), Message: refusal.Truncate(e.GetMessage(), errorPrefixBytes),
 		})
 	}
 	if tk := &j.Steps[i].Task; s.Single() {

@@ -28,7 +28,7 @@ func TestSchedule_ResultsAndErrorGroupsWaitForTheirVersion(t *testing.T) {
 			h.Apply(fsmtest.Failure(h.Apply().Grants[0], fmt.Sprintf("no mailbox %s@example.com", who), true))
 		}
 		v := h.M.View()
-		groups, _, err := v.DeadGroups("default", nil)
+		groups, _, err := v.DeadGroupsIgnoringAddresses("default", nil)
 		v.Close()
 		if err != nil || len(groups) != c.groups {
 			t.Errorf("version %d: %d groups, %v", c.version, len(groups), err)

@@ -8,8 +8,9 @@ import (
 )
 
 // Fingerprints tell email addresses apart, so one cause can have a fingerprint for each customer.
-// They cannot change, because they are stored and users have noted them. So an error with an address
-// also has a group, which users see in place of its fingerprint, and filters accept both.
+// They cannot change: a script that passes one job's fingerprint to a filter must not reach the jobs
+// of other customers. So an error with an address also has a group. Only lists for people to read
+// show the group, and filters accept both.
 
 // addressMark replaces an address. It never occurs in UTF-8, so the group of an error with an
 // address is not the fingerprint of another error, which a filter would then select too.

@@ -247,4 +247,8 @@ var rows = []Row{
 		Since: 10, Before: Reject, client: askCluster, Feature: "forks that replace their original",
 		Fields: []string{"ForkJobRequest.replace"},
 	},
+	{
+		Since: 10, Before: Pass, Feature: "an older node lists a group for each address, which selects what it counts",
+		Fields: []string{"ListDeadGroupsRequest.ignore_addresses", "ListRetriesRequest.ignore_addresses"},
+	},
 }

@@ -572,16 +572,15 @@ func (x *ListDeadResponse) GetIndex() uint64 {
 }
 
 type DeadJob struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	FinishedMs int64                  `protobuf:"varint,2,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
-	Workflow   string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	Step       string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"` // the step that failed
-	Queue      string                 `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
-	ErrorType  string                 `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
-	Message    string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"` // at most 200 bytes; GetJob has the whole error
-	// equal for errors that differ only in numbers, IDs, quoted words and email addresses
-	Fingerprint   string `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	FinishedMs    int64                  `protobuf:"varint,2,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
+	Workflow      string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"` // the step that failed
+	Queue         string                 `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
+	ErrorType     string                 `protobuf:"bytes,6,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
+	Message       string                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`         // at most 200 bytes; GetJob has the whole error
+	Fingerprint   string                 `protobuf:"bytes,8,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // equal for errors that differ only in numbers, IDs and quoted words
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -673,12 +672,15 @@ func (x *DeadJob) GetFingerprint() string {
 }
 
 type ListDeadGroupsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Filter        *DeadFilter            `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,3,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Filter      *DeadFilter            `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	Consistency Consistency            `protobuf:"varint,3,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	// Errors that differ only in email addresses form one group. Filters accept the fingerprint of
+	// such a group, although no job has it.
+	IgnoreAddresses bool `protobuf:"varint,4,opt,name=ignore_addresses,json=ignoreAddresses,proto3" json:"ignore_addresses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListDeadGroupsRequest) Reset() {
@@ -730,6 +732,13 @@ func (x *ListDeadGroupsRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListDeadGroupsRequest) GetIgnoreAddresses() bool {
+	if x != nil {
+		return x.IgnoreAddresses
+	}
+	return false
 }
 
 type ListDeadGroupsResponse struct {
@@ -1579,11 +1588,12 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\n" +
 	"error_type\x18\x06 \x01(\tR\terrorType\x12\x18\n" +
 	"\amessage\x18\a \x01(\tR\amessage\x12 \n" +
-	"\vfingerprint\x18\b \x01(\tR\vfingerprint\"\xa0\x01\n" +
+	"\vfingerprint\x18\b \x01(\tR\vfingerprint\"\xcb\x01\n" +
 	"\x15ListDeadGroupsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12.\n" +
 	"\x06filter\x18\x02 \x01(\v2\x16.fanfold.v1.DeadFilterR\x06filter\x129\n" +
-	"\vconsistency\x18\x03 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"w\n" +
+	"\vconsistency\x18\x03 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12)\n" +
+	"\x10ignore_addresses\x18\x04 \x01(\bR\x0fignoreAddresses\"w\n" +
 	"\x16ListDeadGroupsResponse\x12-\n" +
 	"\x06groups\x18\x01 \x03(\v2\x15.fanfold.v1.DeadGroupR\x06groups\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +

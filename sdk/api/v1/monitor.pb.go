@@ -502,14 +502,15 @@ func (x *JobCounts) GetStates() map[string]uint64 {
 }
 
 type ListRetriesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	Queue         string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
-	Task          string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
-	Fingerprint   string                 `protobuf:"bytes,5,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only this group, with all of its jobs
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Namespace       string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Consistency     Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	Queue           string                 `protobuf:"bytes,3,opt,name=queue,proto3" json:"queue,omitempty"`
+	Task            string                 `protobuf:"bytes,4,opt,name=task,proto3" json:"task,omitempty"`
+	Fingerprint     string                 `protobuf:"bytes,5,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`                                 // only this group, with all of its jobs
+	IgnoreAddresses bool                   `protobuf:"varint,6,opt,name=ignore_addresses,json=ignoreAddresses,proto3" json:"ignore_addresses,omitempty"` // as in ListDeadGroupsRequest
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListRetriesRequest) Reset() {
@@ -575,6 +576,13 @@ func (x *ListRetriesRequest) GetFingerprint() string {
 		return x.Fingerprint
 	}
 	return ""
+}
+
+func (x *ListRetriesRequest) GetIgnoreAddresses() bool {
+	if x != nil {
+		return x.IgnoreAddresses
+	}
+	return false
 }
 
 type ListRetriesResponse struct {
@@ -1887,13 +1895,14 @@ const file_v1_monitor_proto_rawDesc = "" +
 	"\x06states\x18\x03 \x03(\v2!.fanfold.v1.JobCounts.StatesEntryR\x06states\x1a9\n" +
 	"\vStatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb9\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe4\x01\n" +
 	"\x12ListRetriesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05queue\x18\x03 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04task\x18\x04 \x01(\tR\x04task\x12 \n" +
-	"\vfingerprint\x18\x05 \x01(\tR\vfingerprint\"u\n" +
+	"\vfingerprint\x18\x05 \x01(\tR\vfingerprint\x12)\n" +
+	"\x10ignore_addresses\x18\x06 \x01(\bR\x0fignoreAddresses\"u\n" +
 	"\x13ListRetriesResponse\x12.\n" +
 	"\x06groups\x18\x01 \x03(\v2\x16.fanfold.v1.RetryGroupR\x06groups\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +

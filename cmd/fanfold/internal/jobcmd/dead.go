@@ -119,8 +119,11 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups,
-				&apiv1.ListDeadGroupsRequest{Namespace: f.namespace, Filter: filter})
+			// A script may delete a group because of its newest error, so only the table merges addresses.
+			request := &apiv1.ListDeadGroupsRequest{
+				Namespace: f.namespace, Filter: filter, IgnoreAddresses: a.Printer().Format.IsTable(),
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups, request)
 			if err != nil {
 				return err
 			}
