@@ -55,6 +55,7 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	run("sha256sum", "--check", "--strict", "SHA256SUMS")
 
 	run("tar", "-xzf", one("*.tar.gz"))
+	one("fanfold-*/docs/backup.md")
 	version := run(one("fanfold-*/fanfold"), "version")
 	number := strings.TrimPrefix(strings.Fields(version)[1], "v")
 	one("fanfold_" + strings.ReplaceAll(number, "-", "~") + "_*.deb")
@@ -90,6 +91,7 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 		"usr/lib/systemd/system/fanfold.service",
 		"usr/lib/systemd/system/fanfold-backup.service",
 		"usr/share/bash-completion/completions/fanfold",
+		"usr/share/doc/fanfold/docs/backup.md",
 	} {
 		if stat, err := os.Stat(filepath.Join(dir, "root", file)); err != nil || stat.Size() == 0 {
 			t.Errorf("%s: %v", file, err)

@@ -35,10 +35,16 @@ if [ "${version%%[+-]*}" != "$declared" ]; then
 fi
 echo "fanfold $version, into $out" >&2
 
+# Messages name pages such as docs/backup.md, and the pages link to examples and manifests.
+copy_manual() { # DIRECTORY
+	git -c tar.umask=022 archive HEAD README.md docs | tar -xp --no-same-owner -C "$1"
+}
+
 package() { # ARCHITECTURE BINARY
 	local root="$work/deb-$1"
 	install -D -m 755 "$2" "$root/usr/bin/fanfold"
 	install -D -m 644 LICENSE "$root/usr/share/doc/fanfold/copyright"
+	copy_manual "$root/usr/share/doc/fanfold"
 	for unit in fanfold{,-backup}.service; do
 		install -D -m 644 /dev/stdin "$root/usr/lib/systemd/system/$unit" < <(sed 's,/usr/local/bin/,/usr/bin/,' "docs/deploy/$unit")
 	done
@@ -91,11 +97,12 @@ for platform in $platforms; do
 	binary="$work/$name/fanfold"
 	[ "$system" != windows ] || binary="$binary.exe"
 	build "$system" "$architecture" "$binary"
-	cp LICENSE README.md "$work/$name"
+	cp LICENSE "$work/$name"
+	copy_manual "$work/$name"
 	find "$work/$name" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 	if [ "$system" = windows ]; then
 		rm -f "$out/$name.zip"
-		(cd "$work" && TZ=UTC zip -X -q -r "$out/$name.zip" "$name")
+		(cd "$work" && find "$name" | LC_ALL=C sort | TZ=UTC zip -X -q -@ "$out/$name.zip")
 		made+=("$name.zip")
 	else
 		tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"$out/$name.tar.gz"
