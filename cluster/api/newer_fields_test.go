@@ -83,6 +83,24 @@ func TestFields_NodesApplyEveryRowAtEveryVersion(t *testing.T) {
 	}
 }
 
+// An older leader that took over the operation would ignore the filter, and change every job.
+func TestFields_ABulkOperationByInputWaitsForItsVersion(t *testing.T) {
+	w := newServerWorld(t)
+	filter := &apiv1.ListJobsRequest{WhereInput: map[string]string{"order": "1"}}
+	request := &apiv1.StartBulkRequest{Operation: &apiv1.BulkOperation{Action: "CANCEL", Filter: filter}}
+	for _, version := range []uint32{fsm.VersionInputFilter - 1, fsm.VersionInputFilter} {
+		if _, _, err := w.leader.eng.Load().JobCommand(t.Context(), fsm.FinishUpgrade(version)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := w.client.StartBulk(t.Context(), connect.NewRequest(request))
+		if version < fsm.VersionInputFilter {
+			wantCode(t, err, "CONFLICT")
+		} else if err != nil {
+			t.Errorf("after the upgrade: %v", err)
+		}
+	}
+}
+
 func TestFields_AFollowerThatIsBehindAsksTheLeader(t *testing.T) {
 	w := newServerWorld(t)
 	leader := w.followStandIn()
