@@ -35,7 +35,7 @@ func TestLaws_NamedTestsExist(t *testing.T) {
 }
 
 func TestLaws_EachHasATestOrIsNotBuilt(t *testing.T) {
-	_, body, _ := strings.Cut(read(t, "reference/guarantees.md"), "\n## ")
+	_, body, _ := strings.Cut(read(t, "internals/guarantees.md"), "\n## ")
 	sections := strings.Split(body, "\n## ")
 	if len(sections) != laws {
 		t.Fatalf("the page has %d laws, the test %d", len(sections), laws)

@@ -62,7 +62,7 @@ func TestBugs_ATextThatIsNoLongerThereIsNamed(t *testing.T) {
 }
 
 func TestBugs_EveryLawHasOne(t *testing.T) {
-	const laws = 16 // docs/reference/guarantees.md
+	const laws = 16 // docs/internals/guarantees.md
 	for law := 1; law <= laws; law++ {
 		if !slices.ContainsFunc(Bugs, func(b Bug) bool { return b.Law == law }) {
 			t.Errorf("no bug breaks law %d", law)

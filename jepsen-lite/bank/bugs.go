@@ -18,7 +18,7 @@ import (
 // Bug describes a planted bug and the run that must catch it. Its patch is bugs/<name>.txt.
 type Bug struct {
 	Name     string
-	Law      int    // number of the guarantee it breaks, in docs/reference/guarantees.md
+	Law      int    // number of the guarantee it breaks, in docs/internals/guarantees.md
 	About    string // one-line description
 	Workload string
 	Nemeses  []string
