@@ -17,6 +17,7 @@ type coverage struct {
 	rows       map[string]*coverageRow // by path, without item numbers
 	ran        map[string]bool         // by task; has all that are known
 	unfinished map[string]bool         // workflows
+	submitted  map[string]bool         // workflows whose jobs handlers have submitted
 	gaps       map[string]bool         // further remarks for the verdict
 
 	effective int      // schedules whose faults all took effect
@@ -33,6 +34,7 @@ type coverageRow struct {
 func newCoverage() *coverage {
 	return &coverage{
 		rows: map[string]*coverageRow{}, ran: map[string]bool{}, unfinished: map[string]bool{}, gaps: map[string]bool{},
+		submitted: map[string]bool{},
 	}
 }
 
@@ -72,6 +74,11 @@ func (c *coverage) add(p *plan, units []sdk.Registrable, unfinished []string) {
 		row.ran += n
 		row.repeated += n - 1
 	}
+	for _, at := range p.reached {
+		if at.submitted != "" {
+			c.submitted[at.submitted] = true
+		}
+	}
 	for _, f := range p.effective {
 		c.row(f.path).faults[f.kind] = true
 	}
@@ -99,7 +106,7 @@ func (c *coverage) table() string {
 
 // verdict returns the line for an exploration that has found nothing.
 func (c *coverage) verdict(s *script) string {
-	parts := []string{fmt.Sprintf("the check held under %d schedules of faults", c.effective)}
+	parts := []string{fmt.Sprintf("the check passed under %d schedules of faults", c.effective)}
 	if c.harmless > 0 {
 		parts = append(parts, fmt.Sprintf("%d more had a fault without effect", c.harmless))
 	}
@@ -112,6 +119,8 @@ func (c *coverage) verdict(s *script) string {
 	name("never ran", c.neverRan())
 	name("never fired", c.unreached)
 	name("jobs that were not awaited", slices.Sorted(maps.Keys(c.unfinished)))
+	name("never failed or canceled, because a handler submits them (explore each by itself)",
+		slices.Sorted(maps.Keys(c.submitted)))
 	name("skipped", s.skip)
 	if !s.thorough {
 		name("not tried without sdktest.Thorough", extraKinds)

@@ -54,8 +54,9 @@ func (c *Counterexample) Error() string {
 // A durable function has a point for each step, as in "order/charge", and one for each of its
 // attempts, which end when it waits.
 //
-// Steps that run only after a fault, such as compensations, get a second fault. Compensations get
-// only crash and retry. See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
+// Steps that run only after a fault, such as compensations, get a second fault. Compensations, and
+// jobs that a handler submits, get only the faults that they can survive: crash and retry.
+// See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
 //
 // Explore logs what it has covered, which go test -v shows: a row for each step, and a verdict that
 // names the gaps. All workers share the handlers of one setup, so it cannot find a step that relies
@@ -114,6 +115,8 @@ func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In,
 		}
 	}
 	config.logf(t, "%s", covered.verdict(config))
+	config.logf(t, "Not tried: simultaneous attempts, a crash inside a handler, and state in a process "+
+		"(use `fanfold chaos app`).")
 	return nil
 }
 
@@ -218,7 +221,7 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 // tries reports whether a kind of fault is explored at a point.
 func (s *script) tries(at point, kind string) bool {
 	skipped := slices.Contains(s.skip, kind) || slices.Contains(s.skip, at.path+":"+kind)
-	return at.admits(kind) && !skipped
+	return at.admits(kind) && at.suits(kind) && !skipped
 }
 
 // Thorough adds three kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].

@@ -69,6 +69,15 @@ func (h *harness) completeFolds(ctx context.Context) []*foldSample {
 	return samples
 }
 
+func (h *harness) graphOf(ctx context.Context, job string) (*dag.Graph, error) {
+	request := &apiv1.ReadValueRequest{Id: job, What: &apiv1.ReadValueRequest_Graph{Graph: true}}
+	doc, err := linked.Clients.ReadValue(ctx, h.client, request)
+	if err != nil {
+		return nil, err
+	}
+	return dag.Decode(doc)
+}
+
 // findHandlers reads the job's graph, because a fold of one node never runs its merge task.
 func (h *harness) findHandlers(ctx context.Context, f *foldSample) error {
 	switch {
@@ -77,12 +86,7 @@ func (h *harness) findHandlers(ctx context.Context, f *foldSample) error {
 	case h.script.realTime():
 		return errors.New("with RealTime, further calls could have real effects")
 	}
-	request := &apiv1.ReadValueRequest{Id: f.job, What: &apiv1.ReadValueRequest_Graph{Graph: true}}
-	doc, err := linked.Clients.ReadValue(ctx, h.client, request)
-	if err != nil {
-		return err
-	}
-	graph, err := dag.Decode(doc)
+	graph, err := h.graphOf(ctx, f.job)
 	if err != nil {
 		return err
 	}

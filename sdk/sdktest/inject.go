@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
@@ -24,10 +25,13 @@ func (h *harness) injectPlan(host string) sdk.Interceptor {
 		}
 		<-h.submitted
 		info := sdk.Info(ctx)
-		path, compensation, err := h.pathOf(context.WithoutCancel(ctx), info.Job)
+		path, from, err := h.pathOf(context.WithoutCancel(ctx), info.Job)
 		if err != nil {
 			h.abort(err)
 			return nil, err
+		}
+		if from.submitted != "" {
+			from.runsOnce = h.runsOnce(context.WithoutCancel(ctx), info)
 		}
 		path += info.Step
 		if info.Shard > 0 {
@@ -35,13 +39,21 @@ func (h *harness) injectPlan(host string) sdk.Interceptor {
 		}
 		aroundStep := func(ctx context.Context, name string, next replay.StepFunc) ([]byte, error) {
 			step, _ := replay.StepOf(ctx)
-			where := place{path: path + "/" + pointName.Replace(name), compensation: compensation, pure: step.Pure}
+			where := place{path: path + "/" + pointName.Replace(name), origin: from, pure: step.Pure}
 			return h.inject(ctx, host, where, next)
 		}
 		ctx = replay.WithStepInterceptor(ctx, aroundStep)
-		where := place{path: path, compensation: compensation, pure: h.tasks[info.Task].Function}
+		where := place{path: path, origin: from, pure: h.tasks[info.Task].Function}
 		return h.inject(ctx, host, where, func(ctx context.Context) ([]byte, error) { return next(ctx, input) })
 	}
+}
+
+// runsOnce reports whether the loss of its worker fails a task.
+func (h *harness) runsOnce(ctx context.Context, info sdk.TaskInfo) bool {
+	graph, err := h.graphOf(ctx, info.Job)
+	return err == nil && slices.ContainsFunc(graph.Steps, func(s dag.Step) bool {
+		return s.Name == info.Step && s.Options.WithDefaults().Retry.CrashLimit == 1
+	})
 }
 
 // pointName replaces what the name of a function's step may contain and a schedule cannot.
@@ -153,24 +165,25 @@ func (h *harness) interrupt(ctx context.Context, f fault) bool {
 
 // pathOf returns the prefix of the points of a job. Unlike the job's ID, it is the same in every
 // run.
-func (h *harness) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
+func (h *harness) pathOf(ctx context.Context, id string) (path string, from origin, err error) {
 	if id == h.root {
-		return "", false, nil
+		return "", origin{}, nil
 	}
 	job, err := h.client.Status(ctx, id)
 	switch {
 	case err != nil:
-		return "", false, err
+		return "", origin{}, err
 	case job.GetUndoOf() != "":
-		path, _, err = h.pathOf(ctx, job.GetUndoOf())
-		return path + "undo/", true, err
+		path, from, err = h.pathOf(ctx, job.GetUndoOf())
+		from.compensation = true
+		return path + "undo/", from, err
 	case job.GetPartOf() == "":
-		return job.GetWorkflow() + "/", false, nil // submitted by a handler
+		return job.GetWorkflow() + "/", origin{submitted: job.GetWorkflow()}, nil
 	}
-	path, compensation, err = h.pathOf(ctx, job.GetPartOf())
+	path, from, err = h.pathOf(ctx, job.GetPartOf())
 	path += job.GetPartStep()
 	if job.GetPartItem() > 1 {
 		path += fmt.Sprintf("[%d]", job.GetPartItem()-1)
 	}
-	return path + "/", compensation, err
+	return path + "/", from, err
 }

@@ -18,14 +18,31 @@ var (
 
 // place is the part of a job that a point is an execution of.
 type place struct {
-	path         string // through child jobs
-	compensation bool
-	submission   bool // by a handler
-	pure         bool // has no effect of its own, like the body of a function
-	lastAttempt  bool
+	path string // through child jobs
+	origin
+	submission  bool // by a handler
+	pure        bool // has no effect of its own, like the body of a function
+	lastAttempt bool
 }
 
-// admits reports whether a kind of fault is worth trying at the place.
+// origin says what has started a job or one of its ancestors.
+type origin struct {
+	compensation bool
+	submitted    string // the workflow of a job that a handler has submitted
+	runsOnce     bool   // the task fails if its worker is lost; set only with submitted
+}
+
+// suits reports whether a check can be expected to pass under a fault. It gets only the error of
+// the job under test, so it cannot tell that a job which a handler has submitted was made to fail.
+func (p place) suits(kind string) bool {
+	if p.submitted == "" || p.submission {
+		return true
+	}
+	losesWorker := kind == "crash" || kind == "stall"
+	return losesWorker && !p.runsOnce || kind == "retry" && !p.lastAttempt
+}
+
+// admits reports whether a kind of fault can be injected at the place.
 func (p place) admits(kind string) bool {
 	if p.submission {
 		return kind == "lost-ack" && !p.lastAttempt

@@ -156,6 +156,49 @@ func TestThorough_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
 	}, sdktest.SkipFaults("stall", "lost-response"))
 }
 
+// The check sees only the error of the first job, so it cannot excuse a failure of the second.
+func TestExplore_AcceptsAHandlerThatSubmitsAJob(t *testing.T) {
+	explore := func(mailOptions []sdk.TaskOption, keyed bool, opts ...sdktest.Option) *sdktest.Counterexample {
+		mail := sdk.Declare[int, int]("mail", mailOptions...)
+		pay := func(ctx context.Context, _ int) (int, error) {
+			_, err := mail.Submit(ctx, sdk.ClientOf(ctx), 0, sdk.JobKey("mail"))
+			return 0, err
+		}
+		return sdktest.TryExplore(t, kitPay, 0, func() sdktest.Scenario[int] {
+			var keys sync.Map
+			var mails atomic.Int32
+			send := func(ctx context.Context, _ int) (int, error) {
+				if _, seen := keys.LoadOrStore(sdk.Key(ctx), true); !seen || !keyed {
+					mails.Add(1)
+				}
+				return 0, nil
+			}
+			handlers := sdktest.Register(kitPay.Bind(pay), mail.Bind(send))
+			return sdktest.Scenario[int]{Options: []sdktest.Option{handlers}, Check: func(_ int, err error) error {
+				if err == nil && mails.Load() != 1 {
+					return fmt.Errorf("%d mails", mails.Load())
+				}
+				return nil
+			}}
+		}, append(opts, sdktest.Thorough())...)
+	}
+	var log string
+	if found := explore(nil, true, sdktest.LogTo(&log)); found != nil {
+		t.Errorf("a correct handler: %v", found)
+	}
+	wantLogged(t, log, true, `mail/mail .* crash retry stall\n`, "because a handler submits them .*: mail",
+		"Not tried: simultaneous attempts")
+	if found := explore([]sdk.TaskOption{sdk.AtMostOnce()}, false); found != nil {
+		t.Errorf("an at-most-once mail: %v", found)
+	}
+	if found := explore(nil, false); found == nil || found.Schedule != "mail/mail:crash" {
+		t.Errorf("a mail without a key: %v", found)
+	}
+	if explore(nil, true, sdktest.Replay("mail/mail:fail")) == nil {
+		t.Error("Replay has not failed the submitted job")
+	}
+}
+
 func TestThorough_NeverRepeatsAnAtMostOnceTask(t *testing.T) {
 	var log string
 	once := sdk.NewTask("once", attemptNumber, sdk.AtMostOnce())
@@ -217,7 +260,7 @@ func TestExplore_ReplaysFunctionsLater(t *testing.T) {
 		return durable.Step(ctx, time.Now().Weekday().String(), func(context.Context) (int, error) { return 0, nil })
 	})
 	sdktest.Explore(t, f, 0, anyOutcome, skipBasicFaults, sdktest.LogTo(&log))
-	wantLogged(t, log, true, "warning: function f is not deterministic", "held under.*not deterministic")
+	wantLogged(t, log, true, "warning: function f is not deterministic", "passed under.*not deterministic")
 	found := sdktest.TryExplore(t, f, 0, anyOutcome, sdktest.Thorough())
 	wantLogged(t, fmt.Sprint(found), true, "function f is not deterministic")
 }
@@ -319,7 +362,7 @@ func TestExplore_WarnsOfAFailingFollowUpAndAnUnknownStep(t *testing.T) {
 	mail := sdktest.Fake(kitMail, func(context.Context, int) (int, error) { return 0, sdk.Permanent(errors.New("no")) })
 	skip := sdktest.SkipFaults("stall", "lost-response", "lost-ack", "pay:fail", "typo:fail")
 	sdktest.Explore(t, kitPay, 0, anyOutcome, pay, mail, sdktest.Thorough(), skipBasicFaults, skip, sdktest.LogTo(&log))
-	wantLogged(t, log, true, "held under.*the job kit.mail fails without any fault", "names the step typo")
+	wantLogged(t, log, true, "passed under.*the job kit.mail fails without any fault", "names the step typo")
 	wantLogged(t, log, false, "names the step pay")
 }
 
