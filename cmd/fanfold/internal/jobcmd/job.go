@@ -2,6 +2,8 @@ package jobcmd
 
 import (
 	"context"
+	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -44,12 +46,32 @@ const (
 	minIDPrefix = 8
 )
 
+// idStart matches a job ID or a prefix of one.
+var idStart = regexp.MustCompile(`^[0-7][0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]{0,25}$`)
+
+// notAnID returns the error for an invalid ID, which is often a job's key.
+func notAnID(text, why string) error {
+	search := "KEY"
+	if plainKey.MatchString(text) {
+		search = text
+	}
+	hint := "to find a job by its key or input, run `fanfold job list --text " + search + "`"
+	return exit.With(exit.Usage, hint, fmt.Errorf("invalid job ID %.64q: %s", text, why))
+}
+
+// plainKey matches a key that a shell needs no quotes for.
+var plainKey = regexp.MustCompile(`^[\w.,:/@+=-]{1,128}$`)
+
 // resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a
 // page of two is enough to detect an ambiguity.
 func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
-	if len(id) < minIDPrefix || len(id) >= idLength || id[0] > '7' ||
-		strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
-		return id, nil // a full ID, or an invalid one that the API will reject
+	switch beginsID := idStart.MatchString(id); {
+	case id == "" || beginsID && len(id) == idLength:
+		return id, nil
+	case !beginsID:
+		return "", notAnID(id, "expected 26 letters and digits")
+	case len(id) < minIDPrefix:
+		return "", notAnID(id, fmt.Sprintf("give at least its first %d characters", minIDPrefix))
 	}
 	begin := strings.ToUpper(id)
 	request := &apiv1.ListJobsRequest{
