@@ -23,11 +23,12 @@ func appCommand(prefix []string) *cobra.Command {
 	app := new(sandbox.Application)
 	c := sandbox.Config{App: app}
 	cmd := &cobra.Command{
-		Use: "app --worker COMMAND [--load COMMAND] [--check COMMAND]", Short: "Chaos-test your own application", Args: cobra.NoArgs,
+		Use: "app --worker COMMAND [--load COMMAND] [--check COMMAND]", Short: "Chaos-test your own application", Args: noCommand,
 		Long: `Runs three nodes and several copies of your worker, and kills, freezes and redeploys both. It
-repeats, moves and stalls each task and step, and withholds the acknowledgment of a submission.
-The verdict says what was covered. The commands are run by sh. They find the cluster in
-FANFOLD_ADDR, and share the empty directory FANFOLD_CHAOS_DIR.`,
+repeats, moves, stalls and kills each task and step, and withholds the acknowledgment of a
+submission. The verdict says what was covered, and what happened to the jobs that a failed check
+names. The commands are run by sh. They find the cluster in FANFOLD_ADDR, and share the empty
+directory FANFOLD_CHAOS_DIR.`,
 		Example: "  fanfold chaos app --worker './shop worker' --load './shop load' --check './shop audit'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -55,6 +56,18 @@ FANFOLD_ADDR, and share the empty directory FANFOLD_CHAOS_DIR.`,
 	f.Uint64Var(&c.Seed, "seed", 0, "random seed of the faults (0: random, and printed)")
 	f.StringVar(&c.Dir, "dir", "", "directory for the run's artifacts (default: a new temporary directory)")
 	return cmd
+}
+
+// noCommand rejects arguments, which are usually a worker's command without its flag or its quotes.
+func noCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if cmd.Flags().Changed("worker") {
+		return fmt.Errorf("unexpected argument %q: put each command in quotes, as in --worker './shop worker'", args[0])
+	}
+	return fmt.Errorf("unexpected argument %q: give the command that runs your worker as --worker %s",
+		args[0], shellQuote(strings.Join(args, " ")))
 }
 
 // givenFlags returns the flags that repeat a run, quoted for a shell.

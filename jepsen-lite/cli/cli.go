@@ -158,7 +158,7 @@ func conclude(w io.Writer, s *trial.Summary, format string) error {
 	}
 	switch {
 	case s.Violated():
-		return &Error{CodeViolated, fmt.Errorf("an invariant was violated; the evidence is in %s", s.Dir)}
+		return &Error{CodeViolated, fmt.Errorf("the test has failed; the evidence is in %s", s.Dir)}
 	case len(s.Invalid) > 0:
 		return &Error{CodeInvalid, fmt.Errorf("the run is inconclusive: %s", strings.Join(s.Invalid, "; "))}
 	}
@@ -175,14 +175,37 @@ func listCommand() *cobra.Command {
 				fmt.Fprintf(w, "  %-18s %s\n", l.Name, l.About)
 			}
 			fmt.Fprintln(w, "\nFaults (--nemesis):")
+			checkout := inCheckout()
+			hidden := 0
 			for _, n := range nemesis.All() {
-				if n.Inside && !inside.Built || n.From != "" {
+				needsCheckout := n.Inside && !inside.Built || n.From != ""
+				if needsCheckout && !checkout {
+					hidden++
+					continue
+				}
+				if needsCheckout {
 					n.About += " [needs Go and a checkout]"
 				}
 				fmt.Fprintf(w, "  %-18s %s\n", n.Name, n.About)
 			}
+			if hidden > 0 {
+				fmt.Fprintf(w, "\n%d more faults need Go and a checkout of Fanfold. Run this command there to list them.\n",
+					hidden)
+			}
 		},
 	}
+}
+
+// inCheckout reports whether the working directory is inside Fanfold's source. It does not ask the
+// go command, which may download a toolchain.
+func inCheckout() bool {
+	dir, err := os.Getwd()
+	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "jepsen-lite", "main.go")); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // Main runs a command line and returns the exit code.

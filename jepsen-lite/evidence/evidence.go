@@ -141,6 +141,8 @@ type Verdict struct {
 	ID    string `json:"id"`   // S1, A4 ...
 	Rule  string `json:"rule"` // in one sentence
 	Count int    `json:"count"`
+	// Broken says in a user's words that the rule was violated. It is optional.
+	Broken string `json:"-"`
 	// Violations describes the first 20 violations, with IDs and log indexes.
 	Violations []string `json:"violations,omitempty"`
 	// Total is how many violations there were in all.
@@ -156,6 +158,14 @@ func (v *Verdict) Violate(text string) {
 	if len(v.Violations) < maxViolations {
 		v.Violations = append(v.Violations, text)
 	}
+}
+
+// Violation returns the sentence that announces the violations, without a period.
+func (v *Verdict) Violation() string {
+	if v.Broken != "" {
+		return v.Broken
+	}
+	return `the rule "` + v.Rule + `" was violated`
 }
 
 // Held reports whether there was no violation.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
@@ -74,7 +75,10 @@ func Find(names []string) ([]Nemesis, error) {
 			for _, n := range All() {
 				known = append(known, n.Name)
 			}
-			return nil, fmt.Errorf("unknown nemesis %q: use one of %s", name, strings.Join(known, ", "))
+			if nearest := plainjson.Nearest(name, known); nearest != "" {
+				return nil, fmt.Errorf("unknown nemesis %q: did you mean %s?", name, nearest)
+			}
+			return nil, fmt.Errorf("unknown nemesis %q: `fanfold chaos list` has the names", name)
 		}
 		found = append(found, all[i])
 	}

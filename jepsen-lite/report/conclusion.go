@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
 // The results of a run.
@@ -24,7 +25,11 @@ type Conclusion struct {
 	Result   string // Passed, Failed or Inconclusive
 	Sentence string
 	Figures  []Figure
+	NotTried string // for a pass: what this kind of run never tests
 }
+
+// maxQuoted limits the message that the verdict's line quotes.
+const maxQuoted = 200
 
 // Figure is one number of a conclusion.
 type Figure struct {
@@ -35,31 +40,33 @@ type Figure struct {
 // Conclude returns the verdict on a run.
 func Conclude(r Run) Conclusion {
 	var c Conclusion
-	var violated []string
 	checked := 0
 	for _, v := range r.Verdicts {
 		if !v.Idle() {
 			checked++
 		}
-		if !v.Held() {
-			violated = append(violated, v.ID)
-		}
 	}
-	switch n := len(violated); {
-	case n > 0:
-		slices.SortFunc(violated, compareIDs)
-		c.Result, c.Sentence = Failed, fmt.Sprintf("%d of %d checked invariants did not hold (%s)", n, checked, strings.Join(slices.Compact(violated), ", "))
+	switch broken := violated(r.Verdicts); {
+	case len(broken) > 0:
+		first := firstMessage(broken[0], r.Story)
+		c.Result = Failed
+		c.Sentence = strings.TrimSuffix(broken[0].Violation()+": "+plain(clip(first, maxQuoted)), ": ")
+		if len(broken) > 1 {
+			c.Sentence += fmt.Sprintf(" (and %s)", plural(len(broken)-1, "more violated rule"))
+		}
 	case len(r.Invalid) > 0:
 		c.Result, c.Sentence = Inconclusive, strings.Join(r.Invalid, "; ")
 	default:
-		c.Result, c.Sentence = Passed, fmt.Sprintf("all %d invariants that this run exercised held", checked)
+		c.Result, c.Sentence = Passed, fmt.Sprintf("none of the %d rules that this run checked was violated", checked)
 		if program, _, _ := strings.Cut(r.Again, " run "); len(r.Faults) == 0 {
 			c.Sentence += fmt.Sprintf(", but NO FAULT WAS INJECTED; to test failover, use `%s run --workload %s --nemesis kill-leader,kill-worker`",
 				program, r.Workload)
 		}
-	}
-	if len(r.Untested) > 0 {
-		c.Sentence += ". GAPS: " + plain(strings.Join(r.Untested, "; "))
+		c.NotTried = "Not tried: your own code (use `fanfold chaos app`)."
+		if r.Jobs != nil {
+			c.NotTried = "Not tried: errors of your services and cancellation (use sdktest.Explore), " +
+				"and state in local files."
+		}
 	}
 	outage := "without progress, starting at " + seconds(r.Outage.Begin)
 	if len(r.Outage.Faults) > 0 {
@@ -84,13 +91,32 @@ func Conclude(r Run) Conclusion {
 	return c
 }
 
-// PrintVerdict writes the invariants of a run and then its verdict, so that the verdict stays on the
+// firstMessage returns the line of a violation that names a job, or else its first line. The first
+// lines of a test runner say nothing.
+func firstMessage(v evidence.Verdict, x *story.Explanation) string {
+	lines := strings.Split(strings.Join(v.Violations, "\n"), "\n")
+	i := 0
+	if x != nil && len(x.Named) > 0 {
+		i = max(0, slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, x.Named[0].Mention) }))
+	}
+	return strings.TrimSpace(lines[i])
+}
+
+// PrintVerdict writes the violations of a run and then its verdict, so that the verdict stays on the
 // screen. dir has the run's files.
 func PrintVerdict(w io.Writer, r Run, dir string) {
 	c := Conclude(r)
-	printCoverage(w, r.Coverage, c.Result == Failed)
-	PrintInvariants(w, r.Verdicts)
-	fmt.Fprintf(w, "\n%s: %s\n", strings.ToUpper(c.Result), c.Sentence)
+	printCoverage(w, r.Coverage)
+	printViolations(w, r.Verdicts)
+	printStory(w, r.Story)
+	fmt.Fprintf(w, "\n%s: %s", strings.ToUpper(c.Result), c.Sentence)
+	if len(r.Untested) > 0 {
+		fmt.Fprintln(w, ". GAPS:")
+		for _, gap := range r.Untested {
+			fmt.Fprintf(w, "  - %s\n", plain(gap))
+		}
+	}
+	fmt.Fprintln(w)
 	for _, f := range c.Figures {
 		fmt.Fprintf(w, "  %-17s %8s  %s\n", f.Label, f.Value, plain(f.Detail))
 	}
@@ -99,6 +125,9 @@ func PrintVerdict(w io.Writer, r Run, dir string) {
 	fmt.Fprintf(w, "again:     %s\n", r.Again)
 	if r.Inspect != "" && c.Result != Passed {
 		fmt.Fprintf(w, "dashboard: %s\n", r.Inspect)
+	}
+	if c.NotTried != "" {
+		fmt.Fprintf(w, "\n%s\n", c.NotTried)
 	}
 }
 

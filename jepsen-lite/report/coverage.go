@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -20,13 +19,12 @@ type coverageLine struct {
 }
 
 type coverageCell struct {
-	Text    string
-	Class   string // of CSS
-	Example string // a job
+	Text  string
+	Class string // of CSS
 }
 
 var coverageColumns = []coverage.Column{
-	coverage.Ran, coverage.Repeated, coverage.Moved, coverage.Stalled, coverage.Held,
+	coverage.Ran, coverage.Repeated, coverage.Moved, coverage.Stalled, coverage.Killed, coverage.Held,
 }
 
 func coverageLines(rows []*coverage.Row) (lines []coverageLine) {
@@ -37,7 +35,7 @@ func coverageLines(rows []*coverage.Row) (lines []coverageLine) {
 		}
 		for _, column := range coverageColumns {
 			n := column.Of(row)
-			cell := coverageCell{Text: strconv.Itoa(n.Count), Example: n.Example}
+			cell := coverageCell{Text: strconv.Itoa(n.Count)}
 			switch isHeld := column.Name == coverage.Held.Name; {
 			case !n.Applies:
 				cell.Text = "-"
@@ -53,34 +51,26 @@ func coverageLines(rows []*coverage.Row) (lines []coverageLine) {
 	return lines
 }
 
-// printCoverage writes the counts, and for a failed run also the example jobs.
-func printCoverage(out io.Writer, rows []*coverage.Row, failed bool) {
+func printCoverage(out io.Writer, rows []*coverage.Row) {
 	if len(rows) == 0 {
 		return
 	}
-	table := func(title string, from, to int, text func(coverageCell) string) {
-		w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-		defer w.Flush()
-		fmt.Fprintf(w, "\n%s\n  TASK OR STEP", title)
-		for _, column := range coverageColumns[from:to] {
-			fmt.Fprint(w, "\t", strings.ToUpper(column.Name))
-		}
-		for _, line := range coverageLines(rows) {
-			if line.Step {
-				line.Name = "  " + line.Name
-			}
-			fmt.Fprint(w, "\n  ", line.Name)
-			for _, cell := range line.Cells[from:to] {
-				fmt.Fprint(w, "\t", text(cell))
-			}
-		}
-		fmt.Fprintln(w)
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	defer w.Flush()
+	fmt.Fprint(w, "\nCoverage (-: does not apply)\n  TASK OR STEP")
+	for _, column := range coverageColumns {
+		fmt.Fprint(w, "\t", strings.ToUpper(column.Name))
 	}
-	table("Coverage (-: does not apply)", 0, len(coverageColumns), func(c coverageCell) string { return c.Text })
-	if failed { // the violations name the held jobs
-		title := "Example jobs that had each fault (not necessarily the wrong ones)"
-		table(title, 1, len(coverageColumns)-1, func(c coverageCell) string { return cmp.Or(c.Example, "-") })
+	for _, line := range coverageLines(rows) {
+		if line.Step {
+			line.Name = "  " + line.Name
+		}
+		fmt.Fprint(w, "\n  ", line.Name)
+		for _, cell := range line.Cells {
+			fmt.Fprint(w, "\t", cell.Text)
+		}
 	}
+	fmt.Fprintln(w)
 }
 
 // plain keeps an application's text from controlling the terminal, or breaking a line or a table.

@@ -14,7 +14,7 @@ import (
 type group struct {
 	Title    string
 	Verdicts []evidence.Verdict
-	Violated int // how many of them did not hold
+	Violated int // how many of them were violated
 }
 
 // topics assigns invariants to groups by the letter of their ID. The last takes all other letters.
@@ -59,6 +59,35 @@ func compareIDs(a, b string) int {
 	return cmp.Or(cmp.Compare(strings.TrimRight(a, digits), strings.TrimRight(b, digits)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }
 
+// violated returns the verdicts that have violations, by topic.
+func violated(verdicts []evidence.Verdict) (all []evidence.Verdict) {
+	groups, _ := byTopic(verdicts)
+	for _, g := range groups {
+		all = append(all, g.Verdicts...)
+	}
+	return slices.DeleteFunc(all, func(v evidence.Verdict) bool { return v.Held() })
+}
+
+// printViolations writes a sentence for each violated rule, with its cases.
+func printViolations(w io.Writer, verdicts []evidence.Verdict) {
+	for _, v := range violated(verdicts) {
+		sentence := v.Violation()
+		fmt.Fprintf(w, "\n%s%s:\n", strings.ToUpper(sentence[:1]), sentence[1:])
+		printCases(w, v, "    ")
+	}
+}
+
+func printCases(w io.Writer, v evidence.Verdict, indent string) {
+	for _, text := range v.Violations {
+		for line := range strings.SplitSeq(text, "\n") {
+			fmt.Fprintf(w, "%s%s\n", indent, plain(line))
+		}
+	}
+	if more := v.Total - len(v.Violations); more > 0 {
+		fmt.Fprintf(w, "%sand %d more\n", indent, more)
+	}
+}
+
 // PrintInvariants lists the exercised invariants by topic, with the number of cases checked.
 func PrintInvariants(w io.Writer, verdicts []evidence.Verdict) {
 	groups, idle := byTopic(verdicts)
@@ -73,14 +102,7 @@ func PrintInvariants(w io.Writer, verdicts []evidence.Verdict) {
 				mark = "VIOLATED"
 			}
 			fmt.Fprintf(w, "  %-3s %-8s %8d  %s\n", v.ID, mark, v.Count, v.Rule)
-			for _, text := range v.Violations {
-				for line := range strings.SplitSeq(text, "\n") {
-					fmt.Fprintf(w, "        %s\n", plain(line))
-				}
-			}
-			if more := v.Total - len(v.Violations); more > 0 {
-				fmt.Fprintf(w, "        and %d more\n", more)
-			}
+			printCases(w, v, "        ")
 		}
 	}
 	var ids []string

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
@@ -36,14 +37,17 @@ type Run struct {
 	Gaps        []timeline.Gap
 	Outage      timeline.Gap
 	Leaders     []timeline.Leader
+	Vitals      []evidence.NodeVitals
 	// Title and Jobs replace Workload and Submissions for a run of the user's own application.
 	Title string
 	Jobs  []Figure
 	// The rest is only for such a run.
 	Coverage   []*coverage.Row
-	Untested   []string // the gaps in the coverage
-	Unfinished []string // jobs, each with its reason
-	Inspect    string   // the command that reopens the cluster
+	Untested   []string           // the gaps in the coverage
+	Unfinished []string           // jobs, each with its reason
+	Inspect    string             // the command that reopens the cluster
+	Story      *story.Explanation // nil unless the application has failed
+	Histories  []story.History    // of all jobs that met a fault
 }
 
 //go:embed page.html
@@ -52,6 +56,7 @@ var pageText string
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"seconds": seconds,
 	"plural":  plural,
+	"job":     describeJob,
 	"join":    func(list []string) string { return strings.Join(list, ", ") },
 	"dash": func(s string) string {
 		if s == "" {
@@ -85,6 +90,7 @@ type pageView struct {
 	Conclusion
 	Title    string
 	Entries  int
+	Omitted  int // histories
 	Overview *picture
 	Covered  []coverageLine
 	First    *explanation
@@ -119,8 +125,11 @@ func count(ops []history.Op) (all []counts) {
 	return all
 }
 
-// maxUnfinished limits the jobs that the page explains.
-const maxUnfinished = 1000
+// These limit the jobs that the page explains.
+const (
+	maxUnfinished = 1000
+	maxHistories  = 10_000
+)
 
 func view(r Run, e *evidence.Evidence) *pageView {
 	v := &pageView{Run: r, Conclusion: Conclude(r), Counts: count(e.Ops), Entries: len(e.Ledger.Entries), First: explain(r.Verdicts, e)}
@@ -132,6 +141,8 @@ func view(r Run, e *evidence.Evidence) *pageView {
 	v.Groups, v.Idle = byTopic(r.Verdicts)
 	v.Covered = coverageLines(r.Coverage)
 	v.Unfinished = r.Unfinished[:min(len(r.Unfinished), maxUnfinished)]
+	v.Histories = r.Histories[:min(len(r.Histories), maxHistories)]
+	v.Omitted = len(r.Histories) - len(v.Histories)
 	if e.Load > 0 {
 		v.Overview, v.Pictures = draw(r, e)
 	}

@@ -75,7 +75,7 @@ func write(t *testing.T, r Run, e *evidence.Evidence) string {
 func TestWrite_SaysWhatWasBrokenAndShowsTheLogAroundIt(t *testing.T) {
 	page := writeBroken(t)
 	for _, want := range []string{
-		"1 of 1 checked invariants did not hold (A1)", "seed 42", "go run ./jepsen-lite run --seed 42",
+		"the rule &#34;one lease at a time&#34; was violated: index 32", "seed 42", "go run ./jepsen-lite run --seed 42",
 		`<tr class="here"><td class="n">32</td>`, // the entry itself
 		`<td class="n">26</td>`,                  // one before it
 		"SubmitJob", "key &#34;&lt;key&gt;&#34;", // the job's submission, far from the violation
@@ -101,7 +101,7 @@ func TestWrite_OpensWithTheChartAndExpandsOnlyViolations(t *testing.T) {
 	page := write(t, r, e)
 	rest := page
 	for _, want := range []string{
-		"<body>", "1 of 4 checked", `aria-label="Throughput`, `class="fault"`, "&lt;n2&gt;, term 3", `class="rate"`, "longest outage: 3.50s", "jobs lost",
+		"<body>", "was violated", `aria-label="Throughput`, `class="fault"`, "&lt;n2&gt;, term 3", `class="rate"`, "longest outage: 3.50s", "jobs lost",
 		"<table", "<details>\n<summary>Jobs and submissions", "second", "tenth", "<details open>\n<summary>Leases and attempts",
 		"<details>\n<summary>Other", "unknown letter", "<details>\n<summary>Not exercised", "no schedules",
 	} {

@@ -1,9 +1,11 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,10 +48,21 @@ const (
 func (r *run) appDir() string  { return filepath.Join(r.Dir, "app") }
 func (r *run) aimDir() aim.Dir { return aim.Dir(filepath.Join(r.Dir, "aim")) }
 
+// warnIfMissing does not end the run, because a worker or the load may still build the program.
+func (r *run) warnIfMissing(flag, line string) {
+	if program, missing := missingProgram(line); missing {
+		r.Note("Warning: %s starts with %s, which is missing or not executable. Unless that changes, the run will fail.",
+			flag, program)
+	}
+}
+
 // testApplication runs the workers and the load under faults, and then the check. An interruption
 // ends only the faults and the wait for jobs.
 func (r *run) testApplication(ctx context.Context) error {
-	r.exits = evidence.Verdict{ID: "Y1", Rule: "no worker exits by itself, and the load does not fail", Count: r.App.Workers}
+	r.exits = evidence.Verdict{
+		ID: "Y1", Rule: "no worker exits by itself, and the load does not fail", Count: r.App.Workers,
+		Broken: "a worker exited by itself, or the load failed",
+	}
 	defer func() {
 		for _, w := range r.workers {
 			w.kill()
@@ -63,7 +76,8 @@ func (r *run) testApplication(ctx context.Context) error {
 	}
 	r.Note("Waiting for the jobs to finish.")
 	r.aimDir().AwaitStalls(context.WithoutCancel(ctx)) // first, since they may submit jobs
-	for deadline := time.Now().Add(r.App.Settle); ; {
+	settle := max(r.App.Settle, time.Until(r.killer.latest.Add(killRecovery)))
+	for deadline := time.Now().Add(settle); ; {
 		r.settled = time.Now()
 		if !r.hasRunningJobs(ctx) || time.Now().After(deadline) || !wait.Sleep(ctx, 200*time.Millisecond) {
 			break
@@ -117,17 +131,22 @@ func (r *run) sessionsOpened(ctx context.Context) uint64 {
 }
 
 func (r *run) loadUnderFaults(ctx context.Context) error {
-	if err := r.aimDir().Start(r.App.Time); err != nil {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	if err := r.aimDir().Start(r.App.Time, listener.Addr().String()); err != nil {
 		return err
 	}
 	if r.App.Load != "" {
-		load, err := r.startCommand("load", r.App.Load)
-		if err != nil {
+		if r.load, err = r.startCommand("load", r.App.Load); err != nil {
 			return err
 		}
-		defer r.endLoad(load)
+		defer r.endLoad(r.load)
 	}
 	r.start = time.Now()
+	r.killer = r.startKiller(listener)
 	probed, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var probing sync.WaitGroup
 	probing.Go(func() { r.probe(probed) })
@@ -135,9 +154,9 @@ func (r *run) loadUnderFaults(ctx context.Context) error {
 	defer stop()
 	faulty, cancel := context.WithTimeout(ctx, r.App.Time)
 	defer cancel()
-	err := r.injectFaults(faulty)
+	err = r.injectFaults(faulty)
 	r.endedEarly = !errors.Is(faulty.Err(), context.DeadlineExceeded)
-	return errors.Join(err, r.aimDir().Stop(), r.reviveWorkers())
+	return errors.Join(err, r.killer.stop(), r.aimDir().Stop(), r.reviveWorkers())
 }
 
 // exitDelay is how long a load may take to exit after an error.
@@ -183,7 +202,7 @@ func (r *run) hasRunningJobs(ctx context.Context) (running bool) {
 
 // check runs while the nodes and workers are still up, so that it can ask them.
 func (r *run) check() error {
-	r.checked = evidence.Verdict{ID: "Y4", Rule: "the check command succeeds"}
+	r.checked = evidence.Verdict{ID: "Y4", Rule: "the check command succeeds", Broken: "the check failed"}
 	if r.App.Check == "" {
 		return nil
 	}
@@ -193,10 +212,18 @@ func (r *run) check() error {
 	}
 	defer check.kill()
 	r.checked.Count = 1
+	const notExecutable, notFound = 126, 127 // exit codes of the shell
 	if !check.wait(context.Background(), commandTimeout) {
-		r.checked.Violate(fmt.Sprintf("the check did not end within %v", commandTimeout))
-	} else if check.err != nil {
+		r.checked.Violate(fmt.Sprintf("it did not end within %v", commandTimeout))
+	} else if code := check.cmd.ProcessState.ExitCode(); code == notExecutable || code == notFound {
+		r.checked.Broken = "the check could not run"
 		r.checked.Violate(check.failure())
+	} else if check.err != nil {
+		r.checkRan = true
+		r.checkOutput = check.tail(searchedOutput)
+		r.checkTail = check.tail(outputTail)
+		r.checked.Broken = fmt.Sprintf("the check failed (%v)", check.cmd.ProcessState)
+		r.checked.Violate(cmp.Or(r.checkTail, "it printed nothing"))
 	}
 	return nil
 }

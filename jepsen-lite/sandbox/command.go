@@ -2,11 +2,13 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -16,6 +18,8 @@ const (
 	stopGrace = 10 * time.Second
 	// outputTail is how much of a command's output an error quotes.
 	outputTail = 1 << 10
+	// searchedOutput is how much of the check's output is searched for jobs.
+	searchedOutput = 64 << 10
 )
 
 // command is a user's shell command and all that it starts. Signals go to the whole process group,
@@ -23,6 +27,7 @@ const (
 type command struct {
 	name, log string
 	cmd       *exec.Cmd
+	pid       int           // also of its process group
 	done      chan struct{} // closed when every process that has its output has ended
 	err       error         // valid after done
 	ended     time.Time     // likewise
@@ -43,6 +48,7 @@ func (r *run) startCommand(name, line string) (*command, error) {
 		_ = log.Close()
 		return nil, err
 	}
+	c.pid = c.cmd.Process.Pid
 	go func() {
 		defer close(c.done)
 		defer log.Close()
@@ -83,7 +89,39 @@ func (c *command) stop() {
 
 // failure describes the exit of a command that has ended.
 func (c *command) failure() string {
+	return fmt.Sprintf("%s ended with %v: %s", c.name, c.cmd.ProcessState, c.tail(outputTail))
+}
+
+// tail returns at most the last n bytes of the output. It starts at a line if it can, because half
+// of a number would name another job.
+func (c *command) tail(n int) string {
 	output, _ := os.ReadFile(c.log)
-	tail := strings.TrimSpace(strings.ToValidUTF8(string(output[max(0, len(output)-outputTail):]), ""))
-	return fmt.Sprintf("%s ended with %v: %s", c.name, c.cmd.ProcessState, tail)
+	text := strings.TrimSpace(string(output))
+	if len(text) > n {
+		text = text[len(text)-n:]
+		if _, lines, found := strings.Cut(text, "\n"); found {
+			text = lines
+		}
+	}
+	return strings.ToValidUTF8(text, "")
+}
+
+// plainProgram matches a command line whose first word the shell takes as it stands.
+var plainProgram = regexp.MustCompile(`^\s*([\w./+-]+)(\s|$)`)
+
+// missingProgram returns the program that a command line starts with, if the shell cannot find it.
+// It runs nothing of the line.
+func missingProgram(line string) (program string, missing bool) {
+	match := plainProgram.FindStringSubmatch(line)
+	if match == nil {
+		return "", false
+	}
+	program = match[1]
+	if strings.Contains(program, "/") {
+		_, err := exec.LookPath(program)
+		return program, err != nil
+	}
+	// Only the shell knows its keywords and built-in commands.
+	var notFound *exec.ExitError
+	return program, errors.As(shell("command -v -- "+program).Run(), &notFound)
 }

@@ -15,8 +15,17 @@ func shell(line string) *exec.Cmd {
 	return cmd
 }
 
+// processGroup returns 0 if there is no such process.
+func processGroup(pid int) int {
+	group, err := syscall.Getpgid(pid)
+	if err != nil {
+		return 0
+	}
+	return group
+}
+
 func (c *command) signal(s syscall.Signal) {
 	if c.running() { // otherwise another process may have its ID
-		_ = syscall.Kill(-c.cmd.Process.Pid, s)
+		_ = syscall.Kill(-c.pid, s)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 )
 
-// maxNames limits a list in the verdict's line. The coverage table has all names.
+// maxNames limits the list of one gap. The coverage table has all names.
 const maxNames = 4
 
 // whyInconclusive returns a reason if none of the application's work has met a fault.
@@ -56,11 +56,26 @@ func (r *run) gaps() []string {
 	for _, column := range []coverage.Column{coverage.Ran, coverage.Repeated, coverage.Moved, coverage.Stalled} {
 		all.addNames("never "+column.Name, r.covered.Missed(column))
 	}
+	r.addKillGaps(&all)
 	r.addRowGaps(&all)
 	all.addNames("departed from a journal, for which durable.Define would hold the job", r.covered.Departed)
 	r.addSubmissionGaps(&all)
 	r.addFaultGaps(&all)
 	return all
+}
+
+// addKillGaps names the steps that were not killed, by the reason.
+func (r *run) addKillGaps(all *gapList) {
+	names := map[aim.Obstacle][]string{}
+	for _, row := range r.covered.Rows {
+		if row.Killed.Missed() {
+			obstacle := r.obstacles[[2]string{row.Task, row.Step}]
+			names[obstacle] = append(names[obstacle], row.Name())
+		}
+	}
+	all.addNames("never killed in the middle", names[""])
+	all.addNames("too short to be killed in the middle", names[aim.TooShort])
+	all.addNames("not killed, because a crash could have failed a job", names[aim.Unsafe])
 }
 
 // addRowGaps names what the aimed faults spare, and the holds that do not fail the run.

@@ -23,6 +23,7 @@ var (
 func completeRun() *run {
 	r := &run{start: time.Now()}
 	r.site = new(site.Site)
+	r.killer = new(killer)
 	r.App = &Application{Load: "load", Check: "check", Time: time.Minute, AllowFailed: true, AllowUnfinished: true}
 	r.report = Report{Acknowledged: 1, Duration: 22 * time.Second}
 	r.evidence.Faults = []evidence.Fault{
@@ -42,14 +43,20 @@ func completeRun() *run {
 }
 
 func TestVerdict_StatesItsCoverage(t *testing.T) {
-	const gaps = "held. GAPS: "
+	const gaps = "was violated. GAPS:\n  - "
 	for want, change := range map[string]func(*run, *coverage.Row){
-		"exercised held\n": func(*run, *coverage.Row) {},
+		"checked was violated\n":                        func(*run, *coverage.Row) {},
 		gaps + "the run ended early, after 22s of 1m0s": func(r *run, _ *coverage.Row) { r.endedEarly = true },
 		gaps + "no --check":                             func(r *run, _ *coverage.Row) { r.App.Check = "" },
 		gaps + "no acknowledgment was lost":             func(r *run, _ *coverage.Row) { r.submissions.Lost = nil },
 		gaps + "never repeated: pay":                    func(_ *run, pay *coverage.Row) { pay.Repeated = missed },
-		gaps + "never succeeded: pay":                   func(_ *run, pay *coverage.Row) { pay.Succeeded = false },
+		gaps + "never killed in the middle: pay":        func(_ *run, pay *coverage.Row) { pay.Killed = missed },
+		gaps + "too short to be killed in the middle: pay": func(r *run, pay *coverage.Row) {
+			pay.Killed = missed
+			r.obstacles = map[[2]string]aim.Obstacle{{"pay", ""}: aim.TooShort}
+		},
+		"\nNot tried: errors of your services": func(*run, *coverage.Row) {},
+		gaps + "never succeeded: pay":          func(_ *run, pay *coverage.Row) { pay.Succeeded = false },
 		gaps + "must not overlap, so not stalled: pay": func(_ *run, pay *coverage.Row) {
 			pay.Stalled = coverage.Cell{}
 		},
@@ -69,7 +76,7 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 		"INCONCLUSIVE: no task was repeated or stalled": func(_ *run, pay *coverage.Row) {
 			*pay = coverage.Row{Ran: seen, Repeated: missed, Moved: seen, Stalled: missed}
 		},
-		"did not hold (Y5)": func(r *run, pay *coverage.Row) {
+		"FAILED: jobs were held for nondeterminism: job ": func(r *run, pay *coverage.Row) {
 			pay.Held = seen
 			r.covered.Holds = []coverage.Hold{{Task: "pay", Nondeterministic: true}}
 		},
@@ -84,6 +91,7 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 		var out strings.Builder
 		report.PrintVerdict(&out, report.Run{
 			Verdicts: r.verdicts(), Faults: r.allFaults(), Coverage: r.covered.Rows, Untested: r.gaps(),
+			Jobs:    r.figures(),
 			Invalid: r.whyInconclusive([]time.Duration{time.Minute}),
 		}, "")
 		if !strings.Contains(out.String(), want) {

@@ -51,15 +51,25 @@ type run struct {
 
 	// The rest is for Config.App.
 
-	workers        []*command
-	evidence       evidence.Evidence
-	exits, checked evidence.Verdict
-	settled        time.Time // later jobs have had no time to finish
-	interrupted    []string  // at-most-once jobs that a fault has ended, as it must
-	endedEarly     bool      // before Application.Time
-	loadGaveUp     bool      // it has exited on a lost acknowledgment
-	submissions    aim.Submissions
-	covered        *coverage.Table
+	// workersMu guards workers and frozen while the killer runs. A fault holds it for as long as it
+	// keeps a worker down.
+	workersMu sync.Mutex
+	workers   []*command
+	frozen    *command // nil if none is
+	load      *command // nil without Application.Load
+	killer    *killer
+
+	checkRan               bool   // to its end
+	checkOutput, checkTail string // of a check that has failed
+	evidence               evidence.Evidence
+	exits, checked         evidence.Verdict
+	settled                time.Time // later jobs have had no time to finish
+	interrupted            []string  // at-most-once jobs that a fault has ended, as it must
+	endedEarly             bool      // before Application.Time
+	loadGaveUp             bool      // it has exited on a lost acknowledgment
+	submissions            aim.Submissions
+	obstacles              map[[2]string]aim.Obstacle // by task and step
+	covered                *coverage.Table
 }
 
 // Run injects faults until ctx is done. It then heals the cluster, stops it and examines its log.
@@ -69,6 +79,8 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	args := []string{"--" + AcksFlag, acks}
 	if c.App != nil {
 		args = append(args, "--"+aim.Flag, string(r.aimDir()))
+		r.warnIfMissing("--load", c.App.Load)
+		r.warnIfMissing("--check", c.App.Check)
 	}
 	r.site, err = site.New(site.Config{
 		Dir: c.Dir, Nodes: len(c.Addresses) / 2, Addresses: c.Addresses, Command: c.Command, NodeArgs: args,

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -21,9 +22,18 @@ func (r *run) judge(replay *ledger.Ledger) error {
 	e := &r.evidence
 	e.Ledger, e.Start, e.Load = replay, r.start, r.report.Duration
 	injector := aim.NewInjector(r.aimDir())
-	r.covered = coverage.Count(replay.Entries, func(t fsm.TaskRef) bool { return injector.Spares(replay.Machine, t) })
+	r.covered = coverage.Count(replay.Entries, coverage.Aimed{
+		Spares:    func(t fsm.TaskRef) bool { return injector.Spares(replay.Machine, t) },
+		Evictions: r.aimDir().Evictions(),
+		Kills:     r.killer.kills,
+	})
 	r.submissions = r.aimDir().Submissions()
+	r.obstacles = r.aimDir().Obstacles()
 	r.observeFreezes()
+	book, err := r.book(replay)
+	if err != nil {
+		return err
+	}
 	run := &report.Run{
 		Title: "Chaos test of " + r.App.Worker, Nodes: len(r.site.Nodes), Workers: r.App.Workers, LogStore: "wal", Seed: r.Seed,
 		Seconds: e.Load.Seconds(), Again: r.App.Again, Faults: r.allFaults(), Verdicts: r.verdicts(), Jobs: r.figures(),
@@ -34,40 +44,46 @@ func (r *run) judge(replay *ledger.Ledger) error {
 		Untested:   r.gaps(),
 		Unfinished: r.report.Unfinished,
 		Inspect:    r.App.Inspect,
+		Histories:  book.Histories(),
 	}
+	run.Story = r.explain(book, run.Verdicts)
 	r.report.Verdict = run
 	return report.Write(filepath.Join(r.Dir, "report.html"), *run, e)
 }
 
-// allFaults adds the lost acknowledgments to the faults of processes.
+// allFaults adds the aimed kills and the lost acknowledgments to the random faults of processes.
 func (r *run) allFaults() []evidence.Fault {
-	all := slices.Clone(r.evidence.Faults)
+	all := slices.Concat(r.evidence.Faults, r.killer.faults)
 	for _, lost := range r.submissions.Lost {
 		all = append(all, evidence.Fault{
 			Nemesis: "lost-ack", Target: lost.Workflow, Begin: lost.Begin.Sub(r.start), End: lost.End.Sub(r.start),
 			Effect: "job " + lost.Job + " was stored, and its acknowledgment withheld",
 		})
 	}
+	slices.SortStableFunc(all, func(a, b evidence.Fault) int { return cmp.Compare(a.Begin, b.Begin) })
 	return all
 }
 
 func (r *run) verdicts() []evidence.Verdict {
 	all, found := []evidence.Verdict{r.exits, r.checked}, &r.report
-	add := func(id, rule string, cases int, violations []string) {
-		v := evidence.Verdict{ID: id, Rule: rule, Count: cases}
+	add := func(id, rule, broken string, cases int, violations []string) {
+		v := evidence.Verdict{ID: id, Rule: rule, Broken: broken, Count: cases}
 		for _, text := range violations {
 			v.Violate(text)
 		}
 		all = append(all, v)
 	}
-	add("S1", "no acknowledged job is lost", found.Acknowledged, found.Lost)
-	add("X1", "all nodes have the same log, and the state that a replay of it gives", len(r.site.Nodes), found.Divergences)
-	add("L5", "no node exits by itself", len(r.site.Nodes), found.Exits)
+	add("S1", "no acknowledged job is lost", "acknowledged jobs were lost", found.Acknowledged, found.Lost)
+	add("X1", "all nodes have the same log, and the state that a replay of it gives", "the nodes differ",
+		len(r.site.Nodes), found.Divergences)
+	add("L5", "no node exits by itself", "a node exited by itself", len(r.site.Nodes), found.Exits)
 	if !r.App.AllowFailed {
-		add("Y2", "no job fails (see --allow-failed)", found.Acknowledged, found.Failed)
+		add("Y2", "no job fails", "jobs failed (if they are meant to, pass --allow-failed)",
+			found.Acknowledged, found.Failed)
 	}
 	if !r.App.AllowUnfinished {
-		add("Y3", "every job finishes after the faults (see --settle and --allow-unfinished)", found.Acknowledged, found.Unfinished)
+		add("Y3", "every job finishes after the faults",
+			"jobs did not finish (see --settle and --allow-unfinished)", found.Acknowledged, found.Unfinished)
 	}
 	var holds []string
 	for _, h := range r.covered.Holds {
@@ -78,7 +94,8 @@ func (r *run) verdicts() []evidence.Verdict {
 		holds = append(holds, text)
 	}
 	if r.covered.Total(coverage.Held).Applies {
-		add("Y5", "no job is held for nondeterminism", found.Acknowledged, holds)
+		add("Y5", "no job is held for nondeterminism", "jobs were held for nondeterminism",
+			found.Acknowledged, holds)
 	}
 	return slices.DeleteFunc(all, func(v evidence.Verdict) bool { return v.Idle() })
 }

@@ -48,6 +48,8 @@ func (r *run) restartWorker(i int) error {
 
 // reviveWorkers restarts the workers that have exited by themselves, as a supervisor would.
 func (r *run) reviveWorkers() error {
+	r.workersMu.Lock()
+	defer r.workersMu.Unlock()
 	for i, w := range r.workers {
 		if w.running() {
 			continue
@@ -61,15 +63,25 @@ func (r *run) reviveWorkers() error {
 }
 
 func (r *run) killWorker(_ context.Context, _ *site.Site, random *rand.Rand) (string, healFunc, error) {
+	r.workersMu.Lock()
 	i := random.IntN(len(r.workers))
 	r.workers[i].kill()
-	return r.workers[i].name, func(context.Context) (string, error) { return "restarted after SIGKILL", r.restartWorker(i) }, nil
+	return r.workers[i].name, func(context.Context) (string, error) {
+		defer r.workersMu.Unlock()
+		return "restarted after SIGKILL", r.restartWorker(i)
+	}, nil
 }
 
 func (r *run) freezeWorker(_ context.Context, _ *site.Site, random *rand.Rand) (string, healFunc, error) {
+	r.workersMu.Lock()
+	defer r.workersMu.Unlock()
 	w := r.workers[random.IntN(len(r.workers))]
 	w.signal(signalFreeze)
+	r.frozen = w
 	return w.name, func(context.Context) (string, error) {
+		r.workersMu.Lock()
+		defer r.workersMu.Unlock()
+		r.frozen = nil
 		w.signal(signalThaw)
 		return "", nil // see observeFreezes
 	}, nil
@@ -101,5 +113,13 @@ func (r *run) deploy(context.Context, *site.Site, *rand.Rand) (string, healFunc,
 		}
 		return replacing.Wait()
 	}
-	return "all workers", func(context.Context) (string, error) { return "restarted after SIGTERM", wave(1) }, wave(0)
+	r.workersMu.Lock()
+	if err := wave(0); err != nil {
+		r.workersMu.Unlock()
+		return "", nil, err
+	}
+	return "all workers", func(context.Context) (string, error) {
+		defer r.workersMu.Unlock()
+		return "restarted after SIGTERM", wave(1)
+	}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -191,13 +192,15 @@ func (s *Site) Addresses() []string {
 	return all
 }
 
-// NewClient returns a client that connects through the fault-injecting network.
+// NewClient returns a client that connects through the fault-injecting network. It logs nothing:
+// the SDK's advice is about the workloads, which take risks on purpose, and they record each error.
 func (s *Site) NewClient() (*sdk.Client, error) {
 	addresses, doors, err := s.entrance(Client)
 	if err != nil {
 		return nil, err
 	}
-	return sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: addresses, Dialer: doors.DialContext}))
+	config := sdk.ClientConfig{Addresses: addresses, Dialer: doors.DialContext, Logger: slog.New(slog.DiscardHandler)}
+	return sdk.NewClient(s.secrets.client(config))
 }
 
 // StartNode starts or restarts a node's process. more holds extra arguments for this start only.

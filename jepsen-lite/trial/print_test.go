@@ -79,7 +79,7 @@ func TestPrint_TheVerdictIsComputedFromTheEvidence(t *testing.T) {
 	_, verdict, _ := strings.Cut(out.String(), "\nFAILED: ")
 	verdict = strings.Join(strings.Fields(verdict), " ")
 	for _, want := range []string{
-		"S1", "S5",
+		"the rule \"", "more violated rule",
 		"faults 5 4 kill-leader, 1 reset; 1 had no observable effect",
 		"longest outage 2.60s without progress, starting at 400ms (kill-leader)",
 		"jobs acknowledged 8 ", "jobs lost 2 ", "jobs duplicated 1 ", "jobs repeated 3 4 tasks ",

@@ -98,6 +98,7 @@ func (s *Summary) Report() report.Run {
 	return report.Run{
 		Workload: s.Workload, Nemeses: s.Nemeses, Nodes: s.Nodes, Workers: s.Workers, LogStore: s.LogStore, Seed: s.Seed, Seconds: s.Seconds, Again: s.Again,
 		Verdicts: s.Verdicts, Invalid: s.Invalid, Submissions: s.Submissions, Faults: s.Faults, Gaps: s.Gaps, Outage: s.Outage, Leaders: s.Leaders,
+		Vitals: s.Vitals,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -111,6 +112,9 @@ func Find(name string) (Workload, error) {
 		var known []string
 		for _, w := range All() {
 			known = append(known, w.Name)
+		}
+		if nearest := plainjson.Nearest(name, known); nearest != "" {
+			return Workload{}, fmt.Errorf("unknown workload %q: did you mean %s?", name, nearest)
 		}
 		return Workload{}, fmt.Errorf("unknown workload %q: use one of %s", name, strings.Join(known, ", "))
 	}

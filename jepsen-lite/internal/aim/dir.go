@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
@@ -20,11 +21,14 @@ type Dir string
 const (
 	planFile        = "plan.json" // exists while faults other than repeats are wanted
 	submissionsFile = "submissions.jsonl"
+	evictionsFile   = "evictions.jsonl"
+	obstaclesFile   = "obstacles.jsonl"
 	stallsDir       = "stalls" // an empty file for each stalled attempt
 )
 
-// plan says when acknowledgments are lost, and for how long.
+// plan says when acknowledgments are lost and for how long, and who kills workers.
 type plan struct {
+	Killer              string // the address that takes a KillRequest
 	LoseFrom, LoseUntil time.Time
 	Withhold            time.Duration
 	MaxLost             int
@@ -34,8 +38,10 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
 
 // Start turns the faults on for a run of the given length. A lost acknowledgment can block or end
 // the load, so they take up at most a third of the run, and neither its first third nor its end.
-func (d Dir) Start(length time.Duration) error {
+// killer is the TCP address at which the run answers a [KillRequest].
+func (d Dir) Start(length time.Duration, killer string) error {
 	return d.write(plan{
+		Killer:    killer,
 		LoseFrom:  time.Now().Add(length / 3),
 		LoseUntil: time.Now().Add(length - length/20),
 		Withhold:  min(length/3, MaxWithheld),
@@ -107,11 +113,8 @@ func (s Submissions) HasLost(workflow string) bool {
 
 // Submissions reads the records of all nodes.
 func (d Dir) Submissions() (all Submissions) {
-	lines, _ := os.ReadFile(d.path(submissionsFile)) // missing until the first record
-	for line := range bytes.Lines(lines) {
-		var s Submission
+	for _, s := range readLines[Submission](d, submissionsFile) {
 		switch {
-		case json.Unmarshal(line, &s) != nil:
 		case s.Outwaited:
 			all.Outwaited = append(all.Outwaited, s.Workflow)
 		case s.Job != "":
@@ -123,11 +126,47 @@ func (d Dir) Submissions() (all Submissions) {
 	return all
 }
 
-func (d Dir) record(s Submission) (ok bool) {
-	f, err := os.OpenFile(d.path(submissionsFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+func (d Dir) record(s Submission) (ok bool) { return d.appendLine(submissionsFile, s) }
+
+// eviction records why an attempt has lost its lease. A stall gets a record at each of its stages,
+// because another fault may end it early.
+type eviction struct {
+	Job   string
+	Fence fsm.Fence
+	Kind  story.Kind
+}
+
+// recordEviction ignores an error, after which the fault looks like a worker's own release.
+func (d Dir) recordEviction(task fsm.TaskRef, f fsm.Fence, kind story.Kind) {
+	d.appendLine(evictionsFile, eviction{Job: task.Job.String(), Fence: f, Kind: kind})
+}
+
+// Evictions returns what the nodes did to each attempt whose lease they took before a step.
+func (d Dir) Evictions() map[fsm.Fence]story.Kind {
+	all := map[fsm.Fence]story.Kind{}
+	for _, e := range readLines[eviction](d, evictionsFile) {
+		all[e.Fence] = e.Kind
+	}
+	return all
+}
+
+// readLines skips a record that a killed node has left incomplete.
+func readLines[Record any](d Dir, name string) (all []Record) {
+	lines, _ := os.ReadFile(d.path(name)) // missing until the first record
+	for line := range bytes.Lines(lines) {
+		var r Record
+		if json.Unmarshal(line, &r) == nil {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func (d Dir) appendLine(name string, record any) (ok bool) {
+	f, err := os.OpenFile(d.path(name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	return json.NewEncoder(f).Encode(s) == nil
+	return json.NewEncoder(f).Encode(record) == nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -43,6 +44,7 @@ func (in *Injector) Incoming(cmds []*fsmpb.Command, fences []fsm.Fence) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for i, c := range cmds {
+		in.reported(fences[i], c)
 		if s := in.stalls[fences[i]]; s != nil {
 			if !s.delivered.IsZero() {
 				remember(in.durations, s.name, time.Since(s.delivered))
@@ -76,14 +78,16 @@ type outbox struct {
 	*Injector
 	machine *fsm.Machine
 	stream  *engine.Stream
+	plan    plan
 	active  bool // the run wants more faults
 }
 
 // Outgoing implements api.Faults.
 func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Stream, o *engine.Outgoing) (err error) {
-	_, active := in.dir.plan()
-	box := outbox{in, m, to, active}
+	p, active := in.dir.plan()
+	box := outbox{in, m, to, p, active}
 	if active {
+		box.killIfDue()
 		if o.Grants, err = box.disturbGrants(ctx, o.Grants); err != nil {
 			return err
 		}
@@ -94,7 +98,40 @@ func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Str
 		}
 	}
 	box.resumeStalls(o)
+	box.scheduleWakeUp()
 	return nil
+}
+
+// scheduleWakeUp has Outgoing called again when one of the worker's stalls or kills may be due.
+func (b outbox) scheduleWakeUp() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	session := b.stream.Session()
+	if timer := b.wakeUps[session]; timer != nil {
+		timer.Stop()
+	}
+	wait, pending := b.nextKill()
+	if !b.active {
+		wait, pending = stallTick, false
+	}
+	for _, s := range b.stalls {
+		if s.session == session {
+			wait = min(wait, stallTick, s.unaware)
+			pending = true
+		}
+	}
+	if pending {
+		remember(b.wakeUps, session, time.AfterFunc(wait, b.stream.Wake))
+	}
+}
+
+// evict takes an attempt's lease. That is a move, unless a stall follows.
+func (b outbox) evict(ctx context.Context, fence fsm.Fence, task fsm.TaskRef) (valid bool, err error) {
+	b.dir.recordEviction(task, fence, story.Move)
+	b.mu.Lock()
+	remember(b.disturbed, task, true)
+	b.mu.Unlock()
+	return b.stream.Evict(ctx, fence, task)
 }
 
 // choose picks the first pass through a point, and then a falling share, so that rare steps get
@@ -128,6 +165,7 @@ func (b outbox) disturbGrants(ctx context.Context, grants []fsm.Grant) (kept []f
 		b.giveHeadStart(ctx, g.Task)
 		kind := b.choose(g.Task, lastEntry(&g))
 		if kind == noFault {
+			b.started(g.Fence, g.Task, start{g.Kind, lastEntry(&g)}, 0)
 			kept = append(kept, g)
 			continue
 		}
@@ -135,10 +173,11 @@ func (b outbox) disturbGrants(ctx context.Context, grants []fsm.Grant) (kept []f
 		first := items[:1]
 		stalls := kind != move && b.mayStall(&g) && b.loadInput(&first[0])
 		if !stalls && b.hasMoved(&g) {
+			b.started(g.Fence, g.Task, start{g.Kind, lastEntry(&g)}, 0)
 			kept = append(kept, g)
 			continue
 		}
-		valid, err := b.stream.Evict(ctx, g.Fence, g.Task)
+		valid, err := b.evict(ctx, g.Fence, g.Task)
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +223,7 @@ func (b outbox) disturbAcks(ctx context.Context, acks engine.Acks) (kept engine.
 	for i, fence := range acks.Fences {
 		answer := acks.Answers[i]
 		if kind, g := b.chooseAck(fence, acks.Writes[i], answer); kind != noFault {
-			valid, err := b.stream.Evict(ctx, fence, g.Task)
+			valid, err := b.evict(ctx, fence, g.Task)
 			if err != nil {
 				return kept, err
 			}
@@ -223,6 +262,9 @@ func (b outbox) chooseAck(fence fsm.Fence, sequence uint64, answer fsm.Answer) (
 	}
 	kind := b.choose(w.task, w.entry)
 	if kind == noFault {
+		if step := b.stepOf(b.machine, w.task); step != nil {
+			b.started(fence, w.task, start{step.Task, w.entry}, sequence)
+		}
 		return noFault, nil
 	}
 	v := b.machine.View()

@@ -1,7 +1,8 @@
 // Package aim injects the faults of `fanfold chaos app` that are aimed at one step or submission,
 // which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
 //
-// Each fault is one that a slow network or a frozen process can cause, and none counts as an attempt.
+// Each fault is one that a slow network or a frozen or crashed process can cause. A kill counts as a
+// crash, and the others count as nothing.
 package aim
 
 import (
@@ -45,6 +46,13 @@ type Injector struct {
 	interrupted map[fsm.TaskRef]bool     // until the next grant
 	wakeUps     map[uint64]*time.Timer   // by session
 	considered  map[string]time.Time     // when a submission of the workflow was last a candidate
+
+	// For kills; see kill.go.
+	targets   map[start]*target
+	running   map[fsm.Fence]*running
+	doomed    map[fsm.Fence]*running // at most one for each target
+	disturbed map[fsm.TaskRef]bool   // until the next grant
+	refused   time.Time              // when a kill last had to wait
 }
 
 // NewInjector returns an injector that follows the plan in dir.
@@ -61,6 +69,10 @@ func NewInjector(dir Dir) *Injector {
 		interrupted: map[fsm.TaskRef]bool{},
 		wakeUps:     map[uint64]*time.Timer{},
 		considered:  map[string]time.Time{},
+		targets:     map[start]*target{},
+		running:     map[fsm.Fence]*running{},
+		doomed:      map[fsm.Fence]*running{},
+		disturbed:   map[fsm.TaskRef]bool{},
 	}
 }
 
@@ -108,7 +120,11 @@ func (in *Injector) DropLease(m *fsm.Machine, task fsm.TaskRef, entry string) bo
 	defer in.mu.Unlock()
 	t := in.tallyOf(m, step.Task, point{step.Name, entry})
 	t.results++
-	return t.results == 1 || in.draw(repeatOneIn) == 0
+	drops := t.results == 1 || in.draw(repeatOneIn) == 0
+	if drops {
+		remember(in.disturbed, task, true)
+	}
+	return drops
 }
 
 // Spares reports whether a task gets no aimed fault, because a lost worker would not repeat it either.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
@@ -102,23 +103,12 @@ func (in *Injector) Stalled(f fsm.Fence) bool {
 func (b outbox) resumeStalls(o *engine.Outgoing) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	session := b.stream.Session()
-	if timer := b.wakeUps[session]; timer != nil {
-		timer.Stop()
-	}
-	pending := false
-	tick := stallTick
 	for fence, s := range b.stalls {
-		if s.session == session {
+		if s.session == b.stream.Session() {
 			b.advance(fence, s, o)
-			pending = true
-			tick = min(tick, s.unaware)
 		} else if s.abandoned() {
 			b.endStall(fence)
 		}
-	}
-	if pending {
-		remember(b.wakeUps, session, time.AfterFunc(tick, b.stream.Wake))
 	}
 }
 
@@ -130,9 +120,17 @@ func (b outbox) advance(fence fsm.Fence, s *stall, o *engine.Outgoing) {
 	switch waiting := s.delivered.IsZero(); {
 	case waiting && b.isDue(s):
 		s.delivered = time.Now()
+		if s.kind == overlappingStall || s.kind == interruption {
+			b.dir.recordEviction(s.task, fence, story.Overlap)
+		} else {
+			b.dir.recordEviction(s.task, fence, story.LateStall)
+		}
 		o.Grants = append(o.Grants, s.message.Grants...)
 		o.Acks = append(o.Acks, s.message.Acks...)
 	case !waiting && time.Since(s.delivered) >= s.unaware:
+		if s.kind == interruption {
+			b.dir.recordEviction(s.task, fence, story.Interruption)
+		}
 		o.Revokes = append(o.Revokes, fsm.Revoke{Session: s.session, Fence: fence, Task: s.task, Cause: "LEASE_LOST"})
 		b.endStall(fence)
 	}

@@ -48,11 +48,6 @@ func TestBank_FindsEachBugAndPassesEachTwin(t *testing.T) {
 
 func testPair(t *testing.T, name string) {
 	t.Parallel()
-	// A run that fails for another reason has not found the bug.
-	symptom := regexp.MustCompile(`(?s)Y4 +VIOLATED.*orders are wrong`)
-	if name == "order" {
-		symptom = regexp.MustCompile(`(?s)Y5 +VIOLATED.*was held at entry`)
-	}
 	var found atomic.Int32
 	t.Cleanup(func() {
 		t.Logf("%s: found with %d of 3 seeds", name, found.Load())
@@ -63,8 +58,9 @@ func testPair(t *testing.T, name string) {
 	for seed := 1; seed <= 3; seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			t.Parallel()
-			if output, code := chaosApp(t, name, "buggy", seed); code == 1 && symptom.Match(output) {
+			if output, code := chaosApp(t, name, "buggy", seed); code == 1 && isFound(name, output) {
 				found.Add(1)
+				wantExplained(t, name, output)
 			}
 		})
 	}
@@ -74,6 +70,47 @@ func testPair(t *testing.T, name string) {
 			t.Errorf("exit code %d", code)
 		}
 	})
+}
+
+var (
+	wrongOrder = regexp.MustCompile(`\nFAILED: the check failed.* orders are wrong; (order \d+)`)
+	heldJob    = regexp.MustCompile(`\n +(job \w+) of signup was held at entry`)
+)
+
+// symptom matches the job that a run names. One that fails for another reason has not found the bug.
+func symptom(name string) *regexp.Regexp {
+	if name == "order" {
+		return heldJob
+	}
+	return wrongOrder
+}
+
+func isFound(name string, output []byte) bool { return symptom(name).Match(output) }
+
+// causes has the faults that can bring out each bug, as the output words them.
+var causes = map[string]string{
+	"effect":   ranTwice("signup/charge"),
+	"order":    "`signup",
+	"memory":   "`signup/(quote|charge)`",
+	"resubmit": "the acknowledgment of its submission was withheld",
+	"lease":    stalled("signup/provision"),
+	"handoff":  "`charge`",
+	"enqueue":  ranTwice("invoice"),
+	"race":     stalled("coupon"),
+	"refund":   ranTwice("refund"),
+	"lock":     "its worker was killed (or frozen )?during `import`",
+	python:     stalled("pack"),
+}
+
+func ranTwice(step string) string { return "(result of|attempt ran|during|gave up) .*`" + step + "`" }
+func stalled(step string) string  { return "(stalled|interrupted|frozen) .*`" + step + "`" }
+
+// wantExplained checks that the output tells a fitting fault of the job that the run names.
+func wantExplained(t *testing.T, name string, output []byte) {
+	job := symptom(name).FindSubmatch(output)[1]
+	if want := fmt.Sprintf(`\n  %s: .*(%s)`, job, causes[name]); !regexp.MustCompile(want).Match(output) {
+		t.Errorf("the output does not match %q", want)
+	}
 }
 
 func chaosApp(t *testing.T, name, variant string, seed int) (output []byte, code int) {

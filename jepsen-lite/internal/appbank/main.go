@@ -37,6 +37,7 @@ var applications = map[string]func(bug string) application{
 	"enqueue":  invoice,
 	"race":     coupon,
 	"refund":   booking,
+	"lock":     importer,
 }
 
 func main() {

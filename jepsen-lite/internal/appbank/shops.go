@@ -98,6 +98,32 @@ func booking(bug string) application {
 	return application{units: units, submit: book.Submit, audit: totals("balance", 0)}
 }
 
+// importer is a task that takes a lock, and whose calls ignore their context. Its bug is to conclude
+// from a lock that is taken that another attempt will finish the work.
+func importer(bug string) application {
+	const lockTime = 2 * time.Second
+	task := sdk.NewTask("import", func(ctx context.Context, order int) (int, error) {
+		earlier, err := effectsOf(order)
+		if err != nil {
+			return order, err
+		}
+		expiry := earlier.latest("lock")
+		switch {
+		case expiry != 0 && bug != "":
+			return order, nil
+		case int64(expiry) > time.Now().UnixMilli():
+			return order, sdk.Snooze(lockTime)
+		}
+		if err := record(order, effect{Kind: "lock", Value: int(time.Now().Add(lockTime).UnixMilli())}); err != nil {
+			return order, err
+		}
+		time.Sleep(40 * time.Millisecond)
+		err = record(order, effect{Kind: "import", Key: sdk.Key(ctx), Value: 1})
+		return order, errors.Join(err, record(order, effect{Kind: "lock"}))
+	})
+	return application{units: []sdk.Registrable{task}, submit: task.Submit, audit: totals("import", 1)}
+}
+
 func totals(kind string, want int) func(effects) error {
 	return func(all effects) error { return expect("the "+kind, all.total(kind), want) }
 }

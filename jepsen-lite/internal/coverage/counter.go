@@ -22,8 +22,8 @@ var nondeterminism = []string{"fanfold.JournalMismatch", "fanfold.InvalidFunctio
 // counter builds a Table, entry by entry.
 type counter struct {
 	Table
-	spared func(fsm.TaskRef) bool
-	entry  *ledger.Entry
+	aimed Aimed
+	entry *ledger.Entry
 
 	rows     map[string][]*Row // by task; the first is its own
 	graphs   map[string]bool
@@ -33,11 +33,16 @@ type counter struct {
 	runs     map[taskID]map[stepID]*stepRuns // of the unfinished tasks
 	latest   map[fsm.JobID]*session          // where the job last made progress
 	held     map[fsm.JobID]bool
+
+	functions  map[string]bool // tasks
+	cuts       []*cut
+	unresolved map[fsm.TaskRef][]*cut
+	lastCut    map[fsm.TaskRef]*cut // until the next grant
 }
 
-func newCounter(spared func(fsm.TaskRef) bool) *counter {
+func newCounter(aimed Aimed) *counter {
 	return &counter{
-		spared:   spared,
+		aimed:    aimed,
 		rows:     map[string][]*Row{},
 		graphs:   map[string]bool{},
 		sessions: map[uint64]*session{},
@@ -45,6 +50,10 @@ func newCounter(spared func(fsm.TaskRef) bool) *counter {
 		runs:     map[taskID]map[stepID]*stepRuns{},
 		latest:   map[fsm.JobID]*session{},
 		held:     map[fsm.JobID]bool{},
+
+		functions:  map[string]bool{},
+		unresolved: map[fsm.TaskRef][]*cut{},
+		lastCut:    map[fsm.TaskRef]*cut{},
 	}
 }
 
@@ -52,6 +61,8 @@ type session struct {
 	worker         string
 	ttl            time.Duration
 	opened, closed uint64 // log indexes; closed is 0 while it is open
+	leases         map[fsm.Fence]bool
+	slots          map[string]uint32 // by queue; empty if the queues share them
 }
 
 // differs reports whether two sessions are known to belong to different workers. One that has lost
@@ -84,6 +95,7 @@ type attempt struct {
 	runs      map[stepID]*stepRuns // shared by the task's attempts
 	previous  *session             // of the step before the current one; nil if there is none
 	exclusive bool
+	cut       *cut // set from the loss of its lease to its next report
 	// A worker may send a message again, which is not another run.
 	sequence uint64
 	reported bool
@@ -102,8 +114,14 @@ func (c *counter) read(e *ledger.Entry) {
 			}
 		}
 	}
-	for i := range e.Result.Grants {
-		c.grant(&e.Result.Grants[i])
+	grants := fsm.EachGrant(e.Result.Grants)
+	for i := range grants {
+		c.grant(&grants[i])
+	}
+	for _, revoked := range e.Result.Revokes {
+		if a := c.attempts[revoked.Fence]; a != nil {
+			c.end(a)
+		}
 	}
 }
 
@@ -119,19 +137,37 @@ func (c *counter) readAccepted(cmd *fsmpb.Command, answer fsm.Answer) {
 	case *fsmpb.Command_OpenSession:
 		if c.sessions[answer.Session] == nil {
 			ttl := time.Duration(k.OpenSession.TtlMs) * time.Millisecond
-			c.sessions[answer.Session] = &session{ttl: ttl, worker: k.OpenSession.Worker, opened: c.entry.Index}
+			c.sessions[answer.Session] = &session{
+				ttl: ttl, worker: k.OpenSession.Worker, opened: c.entry.Index, leases: map[fsm.Fence]bool{},
+				slots: slotsOf(k.OpenSession),
+			}
 		}
 		for _, kind := range k.OpenSession.Kinds {
 			c.row(kind.Name, "")
 		}
+	case *fsmpb.Command_ReleaseTask:
+		if a := c.attempts[fsm.FenceOf(k.ReleaseTask.Fence)]; a != nil && !answer.Duplicate {
+			c.release(a, k.ReleaseTask.Unstarted)
+		}
 	case *fsmpb.Command_CloseSession:
 		if s := c.sessions[k.CloseSession.Session]; s != nil {
 			s.closed = c.entry.Index
+			c.lose(k.CloseSession.Session, s, k.CloseSession.Lost)
 			if k.CloseSession.Lost {
 				c.Expiries = append(c.Expiries, Expiry{c.entry.AppendedAt, s.ttl})
 			}
 		}
 	}
+}
+
+func slotsOf(open *fsmpb.OpenSession) map[string]uint32 {
+	slots := map[string]uint32{}
+	if open.Slots == 0 {
+		for _, q := range open.Queues {
+			slots[q.Queue] = q.Slots
+		}
+	}
+	return slots
 }
 
 func (c *counter) addTasks(encoded []byte) {
@@ -174,6 +210,13 @@ func (c *counter) grant(g *fsm.Grant) {
 		c.runs[id] = map[stepID]*stepRuns{}
 	}
 	c.granted++
+	if s := c.sessions[g.Session]; s != nil {
+		s.leases[g.Fence] = true
+	}
+	if earlier := c.lastCut[g.Task]; earlier != nil {
+		earlier.Again = true
+		delete(c.lastCut, g.Task)
+	}
 	c.attempts[g.Fence] = &attempt{
 		Grant: g, order: c.granted, runs: c.runs[id], previous: c.latest[g.Task.Job], exclusive: !g.MayOverlap,
 	}
@@ -184,6 +227,14 @@ func (c *counter) readReport(cmd *fsmpb.Command, accepted bool) {
 	case *fsmpb.Command_CompleteTask:
 		if a := c.attempts[fsm.FenceOf(k.CompleteTask.Fence)]; a != nil {
 			c.complete(a, accepted)
+		}
+	case *fsmpb.Command_CompleteItems:
+		fence := fsm.FenceOf(k.CompleteItems.Fence)
+		for range k.CompleteItems.Results {
+			if a := c.attempts[fence]; a != nil {
+				c.complete(a, accepted)
+			}
+			fence.Pos++
 		}
 	case *fsmpb.Command_FailTask:
 		if a := c.attempts[fsm.FenceOf(k.FailTask.Fence)]; a != nil {
@@ -202,6 +253,7 @@ func (c *counter) complete(a *attempt, accepted bool) {
 	}
 	a.reported = true
 	if accepted {
+		c.end(a)
 		c.latest[a.Task.Job] = c.sessions[a.Session]
 		delete(c.runs, taskID{a.Task, a.Undone})
 	}
@@ -213,18 +265,24 @@ func (c *counter) fail(a *attempt, f *fsmpb.FailTask, accepted bool) {
 		c.ran(a, stepID{f.Step.GetName(), f.Step.GetOccurrence()}, false)
 	case f.HeldAt > 0 && accepted && !c.held[job]:
 		c.held[job] = true
-		c.row(a.Kind, "").Held.add(job, true, true)
+		c.resolve(a, "")
+		c.addMove(a, "")
+		c.row(a.Kind, "").Held.add(true, true)
 		c.Holds = append(c.Holds, Hold{
 			Job: job, Task: a.Kind, Entry: f.HeldAt, Reason: f.Error.GetMessage(),
 			Nondeterministic: slices.Contains(nondeterminism, f.Error.GetType()),
 		})
 	}
 	a.reported = true
+	if accepted {
+		c.end(a)
+	}
 }
 
 func (c *counter) write(a *attempt, w *fsmpb.WriteJournal, accepted bool) {
+	c.functions[a.Kind] = true
 	own := c.row(a.Kind, "")
-	own.Held.add(a.Task.Job, w.Strict, false)
+	own.Held.add(w.Strict, false)
 	own.Ran.Applies = own.Ran.Count > 0 // it has run, and may be meant never to return
 	isNew := w.Sequence > a.sequence
 	a.sequence = max(a.sequence, w.Sequence)
@@ -239,8 +297,14 @@ func (c *counter) write(a *attempt, w *fsmpb.WriteJournal, accepted bool) {
 			c.Departed = append(c.Departed, a.Kind)
 		}
 	}
+	if isNew && len(w.Records) > 0 {
+		c.resolve(a, "") // unless one of the records was a step
+	}
 	if accepted {
 		c.latest[a.Task.Job] = c.sessions[a.Session]
+	}
+	if accepted && (w.Suspend || w.NextInput != nil) {
+		c.end(a)
 	}
 	if accepted && w.NextInput != nil {
 		delete(c.runs, taskID{a.Task, a.Undone})
@@ -254,16 +318,18 @@ func (c *counter) ran(a *attempt, step stepID, succeeded bool) {
 	}
 	earlier := a.runs[step]
 	here := c.sessions[a.Session]
-	job := a.Task.Job
-	repeatable := !a.AtMostOnce && !c.spared(a.Task)
+	repeatable := !a.AtMostOnce && !c.aimed.Spares(a.Task)
 	follows := a.previous != nil
 
 	row := c.row(a.Kind, step.name)
 	row.Succeeded = row.Succeeded || succeeded
-	row.Ran.add(job, true, true)
-	row.Repeated.add(job, repeatable, earlier.succeeded)
-	row.Moved.add(job, repeatable && follows, follows && a.previous.differs(here))
-	row.Stalled.add(job, repeatable && !a.exclusive, earlier.newest > a.order)
+	row.Ran.add(true, true)
+	row.Repeated.add(repeatable, earlier.succeeded)
+	row.Moved.add(repeatable && follows, follows && a.previous.differs(here))
+	row.Stalled.add(repeatable && !a.exclusive, earlier.newest > a.order)
+	row.Killed.add(repeatable, false) // finishEvents counts them
+	c.resolve(a, step.name)
+	c.addMove(a, step.name)
 
 	earlier.succeeded = earlier.succeeded || succeeded
 	earlier.newest = max(earlier.newest, a.order)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
@@ -21,18 +22,16 @@ const (
 // Cell counts one kind of event in a row.
 type Cell struct {
 	Count   int
-	Applies bool   // the event was possible
-	Example string // the ID of a job that had it
+	Applies bool // the event was possible
 }
 
 // Missed reports whether the event was possible and never happened.
 func (c Cell) Missed() bool { return c.Applies && c.Count == 0 }
 
-func (c *Cell) add(job fsm.JobID, possible, happened bool) {
+func (c *Cell) add(possible, happened bool) {
 	c.Applies = c.Applies || possible || happened
 	if happened {
 		c.Count++
-		c.Example = job.String() // the latest, because the first job gets every fault
 	}
 }
 
@@ -44,6 +43,7 @@ type Row struct {
 	Repeated   Cell // after an earlier run had succeeded
 	Moved      Cell // in another process than the job's previous step
 	Stalled    Cell // after a newer attempt had reported it
+	Killed     Cell // by an aimed kill, before its worker had reported it
 	Held       Cell // the function did not fit its journal
 }
 
@@ -71,7 +71,8 @@ type Expiry struct {
 
 // Table is the coverage of a run.
 type Table struct {
-	Rows     []*Row // by task; its steps follow it in the order of their first run
+	Rows     []*Row        // by task; its steps follow it in the order of their first run
+	Events   []story.Event // what happened to each job
 	Holds    []Hold
 	Departed []string // functions that do not hold their jobs, and have departed from a journal
 	// The last run of a step in a job of a schedule, and in any other job; zero if there was none.
@@ -80,12 +81,13 @@ type Table struct {
 	Expiries                       []Expiry
 }
 
-// Count reads a log. spared reports whether a task must not be repeated.
-func Count(entries []ledger.Entry, spared func(fsm.TaskRef) bool) *Table {
-	c := newCounter(spared)
+// Count reads a log.
+func Count(entries []ledger.Entry, aimed Aimed) *Table {
+	c := newCounter(aimed)
 	for i := range entries {
 		c.read(&entries[i])
 	}
+	c.finishEvents()
 	for _, task := range slices.Sorted(maps.Keys(c.rows)) {
 		c.Rows = append(c.Rows, c.rows[task]...)
 	}
@@ -123,5 +125,6 @@ var (
 	Repeated = Column{"repeated", func(r *Row) Cell { return r.Repeated }}
 	Moved    = Column{"moved", func(r *Row) Cell { return r.Moved }}
 	Stalled  = Column{"stalled", func(r *Row) Cell { return r.Stalled }}
+	Killed   = Column{"killed", func(r *Row) Cell { return r.Killed }}
 	Held     = Column{"held", func(r *Row) Cell { return r.Held }}
 )

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
@@ -43,7 +44,12 @@ func (s *script) step(f fsm.Fence, sequence uint64, name string, a fsm.Answer) {
 	s.add(&fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: write}}, a)
 }
 
-func (s *script) count() *Table { return Count(*s, func(fsm.TaskRef) bool { return false }) }
+func (s *script) count() *Table { return s.countWith(Aimed{}) }
+
+func (s *script) countWith(aimed Aimed) *Table {
+	aimed.Spares = func(fsm.TaskRef) bool { return false }
+	return Count(*s, aimed)
+}
 
 func TestCount_CountsOnlyWhatWorkersReported(t *testing.T) {
 	for _, test := range []struct {
@@ -109,5 +115,53 @@ func TestCount_LimitsTheRowsOfAFunction(t *testing.T) {
 	}
 	if rest := s.count().Rows[maxSteps+1]; rest.Step != otherSteps || rest.Ran.Count != 7 {
 		t.Errorf("%+v", rest)
+	}
+}
+
+func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
+	release := func(s *script, f fsm.Fence) {
+		s.add(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{Fence: f.Proto()}}}, accepted)
+	}
+	lose := func(s *script, _ fsm.Fence) {
+		lost := &fsmpb.CloseSession{Session: 1, Lost: true}
+		s.add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: lost}}, accepted)
+	}
+	first := fsm.Fence{Index: 2}
+	for _, test := range []struct {
+		want        story.Kind
+		cut         func(*script, fsm.Fence)
+		reportsLate bool
+		aimed       Aimed
+		killed      int
+	}{
+		{want: story.Repeat, cut: release, reportsLate: true},
+		{want: story.Released, cut: release},
+		{
+			want: story.LateStall, cut: release, reportsLate: true,
+			aimed: Aimed{Evictions: map[fsm.Fence]story.Kind{first: story.LateStall}},
+		},
+		{want: story.Lost, cut: lose},
+		{want: story.Frozen, cut: lose, reportsLate: true},
+		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 1, []uint64{1}}}}, killed: 1},
+		// This kill was meant for step a, whose result arrived first.
+		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 0, []uint64{1}}}}},
+	} {
+		s := new(script)
+		s.open(1)
+		s.open(2)
+		s.step(s.grant(1), 1, "a", accepted)
+		test.cut(s, first)
+		s.step(s.grant(2), 1, "b", accepted)
+		if test.reportsLate {
+			s.step(first, 2, "b", stale)
+		}
+		table := s.countWith(test.aimed)
+		want := []story.Event{
+			{Kind: test.want, Task: "f", Step: "b", Function: true, Again: true},
+			{Kind: story.Move, Task: "f", Step: "b", Function: true},
+		}
+		if !slices.Equal(table.Events, want) || table.Total(Killed).Count != test.killed {
+			t.Errorf("%s: events %+v, killed %d", test.want, table.Events, table.Total(Killed).Count)
+		}
 	}
 }

@@ -30,6 +30,9 @@ func chaosCmd() *cobra.Command {
 	})
 	addChaosExamples(cmd)
 	for _, sub := range cmd.Commands() {
+		if sub.Args != nil { // otherwise a wrong argument exits like a failed test
+			sub.Args = cli.Args(sub.Args)
+		}
 		run := sub.RunE
 		if run == nil {
 			continue

@@ -1,0 +1,339 @@
+package aim
+
+import (
+	"encoding/json"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+)
+
+// A worker is killed once in the middle of each task, and of each step of a function. Only the
+// leader knows when a step starts, and only the run owns the processes. So the leader measures how
+// long a step takes, waits for half of that in a later attempt, and asks the run for the kill.
+//
+// Unlike the other faults, a kill counts: as a crash of every task that the process holds. The
+// leader therefore marks the sessions that hold a task which might not survive.
+
+const (
+	// minKillable is the shortest step that can be hit. The measure includes a round trip.
+	minKillable = 10 * time.Millisecond
+	// maxKillDelay limits the wait for the middle of a long step, or of one that has never finished.
+	maxKillDelay = 5 * time.Second
+	// A step's duration is the median of its latest runs. One run is enough if it was this long, since
+	// a cold start then matters little.
+	minSamples  = 3
+	maxSamples  = 9
+	longSample  = 500 * time.Millisecond
+	killTimeout = time.Second
+	// refusalPause spares the leader a scan of all leases for each attempt.
+	refusalPause = 200 * time.Millisecond
+)
+
+// KillRequest asks the run to kill the process that runs an attempt.
+type KillRequest struct {
+	Task, Step string // Step is "" unless the task is a function
+	// Missed reports that the attempt's result was on its way when its worker was killed. Such a
+	// request has no further fields.
+	Missed bool
+
+	Fence    fsm.Fence
+	Sequence uint64    // of the attempt's latest journal write
+	Before   time.Time // later, the step may have finished
+	Session  uint64
+	Sessions []Session // all of the cluster
+}
+
+// Session is a worker's session.
+type Session struct {
+	ID        uint64
+	Worker    string
+	Connected bool
+	Fragile   bool // a crash might fail one of its tasks
+}
+
+// KillResponse has no sessions if nothing was killed.
+type KillResponse struct {
+	Killed  []uint64 // sessions
+	Done    bool     // the step needs no further kill
+	Fragile bool     // the process holds a task that might not survive
+}
+
+// Obstacle is a reason why a step was not killed.
+type Obstacle string
+
+// The obstacles.
+const (
+	TooShort Obstacle = "too short"
+	Unsafe   Obstacle = "unsafe"
+)
+
+type obstacleRecord struct {
+	Task, Step string
+	Obstacle   Obstacle
+}
+
+// Obstacles returns the latest obstacle to the kill of each task and step that has had one.
+func (d Dir) Obstacles() map[[2]string]Obstacle {
+	all := map[[2]string]Obstacle{}
+	for _, r := range readLines[obstacleRecord](d, obstaclesFile) {
+		all[[2]string{r.Task, r.Step}] = r.Obstacle
+	}
+	return all
+}
+
+// start is a place at which a worker starts a step: a task, and its latest journal entry.
+type start struct{ task, entry string }
+
+// target is the step that follows a start.
+type target struct {
+	step     string
+	samples  []time.Duration
+	armed    bool // an attempt is waiting for its kill
+	done     bool
+	obstacle Obstacle // the latest that was recorded
+}
+
+// killDelay returns the middle of the step, and false if the step is too short.
+func (t *target) killDelay() (time.Duration, bool) {
+	if len(t.samples) == 0 || len(t.samples) < minSamples && slices.Min(t.samples) < longSample {
+		return maxKillDelay, true
+	}
+	median := slices.Sorted(slices.Values(t.samples))[(len(t.samples)-1)/2]
+	return min(median/2, maxKillDelay), median >= minKillable
+}
+
+// running is a step that a worker has been told to start.
+type running struct {
+	*target
+	task     string
+	function bool
+	session  uint64
+	sequence uint64
+	since    time.Time
+	delay    time.Duration // until its kill, if it is in Injector.doomed
+	killed   bool
+}
+
+// started notes that the outbox tells its worker to start a step.
+func (b outbox) started(fence fsm.Fence, task fsm.TaskRef, at start, sequence uint64) {
+	step := b.stepOf(b.machine, task)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// After another fault, the step may find its work done. Killing it then would show nothing.
+	repeats := b.disturbed[task]
+	delete(b.disturbed, task)
+	if step == nil || spares(step) || repeats || b.plan.Killer == "" {
+		return
+	}
+	if b.targets[at] == nil {
+		remember(b.targets, at, new(target))
+	}
+	r := &running{
+		target: b.targets[at], task: at.task, function: step.Function(),
+		session: b.stream.Session(), sequence: sequence, since: time.Now(),
+	}
+	if r.done {
+		return
+	}
+	remember(b.running, fence, r)
+	delay, possible := r.killDelay()
+	if !possible {
+		b.noteObstacle(r, TooShort)
+	} else if !r.armed {
+		r.armed = true
+		r.delay = delay
+		b.doomed[fence] = r
+	}
+}
+
+// noteObstacle records why a step gets no kill, for the verdict. Precondition: mu is held.
+func (in *Injector) noteObstacle(r *running, obstacle Obstacle) {
+	if r.obstacle != obstacle {
+		r.obstacle = obstacle
+		in.dir.appendLine(obstaclesFile, obstacleRecord{Task: r.task, Step: r.step, Obstacle: obstacle})
+	}
+}
+
+// reported notes that an attempt's step has ended. Precondition: mu is held.
+func (in *Injector) reported(fence fsm.Fence, c *fsmpb.Command) {
+	r := in.running[fence]
+	if r == nil {
+		return
+	}
+	delete(in.running, fence)
+	in.disarm(fence)
+	if r.killed {
+		r.done = false
+		go in.askKiller(KillRequest{Task: r.task, Step: r.step, Missed: true})
+		return
+	}
+	succeeded := c.GetCompleteTask() != nil && !r.function
+	for _, record := range c.GetWriteJournal().GetRecords() {
+		if record.Kind == kindStep && record.Error == nil && !succeeded {
+			r.step = record.Name
+			succeeded = true
+		}
+	}
+	if succeeded {
+		r.samples = append(r.samples[max(0, len(r.samples)-maxSamples+1):], time.Since(r.since))
+	}
+}
+
+var kindStep = uint32(fsm.ParseJournalEntryKind("step"))
+
+// disarm lets another attempt take the place of one. Precondition: mu is held.
+func (in *Injector) disarm(fence fsm.Fence) {
+	if r := in.doomed[fence]; r != nil {
+		r.armed = false
+		delete(in.doomed, fence)
+	}
+}
+
+// nextKill returns the time until the worker's next kill. Precondition: mu is held.
+func (b outbox) nextKill() (wait time.Duration, pending bool) {
+	wait = maxKillDelay
+	for _, r := range b.doomed {
+		if r.session == b.stream.Session() {
+			wait = min(wait, time.Until(r.since.Add(r.delay)))
+			pending = true
+		}
+	}
+	return wait, pending
+}
+
+// dueKill returns an attempt of the worker that is in the middle of its step, or nil.
+func (b outbox) dueKill() (*running, KillRequest) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for fence, r := range b.doomed {
+		age := time.Since(r.since)
+		latest := r.delay * 3 / 2
+		switch {
+		case age > latest: // the node was busy, or the worker has gone
+			b.disarm(fence)
+		case age >= r.delay && r.session == b.stream.Session():
+			b.disarm(fence)
+			if time.Since(b.refused) < refusalPause {
+				continue
+			}
+			return r, KillRequest{
+				Task: r.task, Step: r.step, Fence: fence, Sequence: r.sequence,
+				Before: r.since.Add(latest), Session: r.session,
+			}
+		}
+	}
+	return nil, KillRequest{}
+}
+
+// killIfDue has the worker killed if it is in the middle of a step that needs that.
+func (b outbox) killIfDue() {
+	r, request := b.dueKill()
+	if r == nil {
+		return
+	}
+	var response KillResponse
+	if sessions, held := b.sessions(request.Fence); held {
+		request.Sessions = sessions
+		response = b.askKiller(request)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r.done = response.Done
+	if len(response.Killed) == 0 {
+		b.refused = time.Now()
+		if response.Fragile {
+			b.noteObstacle(r, Unsafe)
+		}
+		return
+	}
+	r.killed = true
+	if b.running[request.Fence] != r { // its result has arrived in the meantime
+		r.done = false
+		go b.askKiller(KillRequest{Task: request.Task, Step: request.Step, Missed: true})
+	}
+	for fence, s := range b.stalls {
+		if slices.Contains(response.Killed, s.session) {
+			b.endStall(fence)
+		}
+	}
+}
+
+// askKiller treats an error as a refusal: the run stops listening when its faults are over.
+func (in *Injector) askKiller(request KillRequest) (response KillResponse) {
+	p, _ := in.dir.plan()
+	conn, err := net.DialTimeout("tcp", p.Killer, killTimeout)
+	if err != nil {
+		return response
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(killTimeout))
+	if json.NewEncoder(conn).Encode(request) == nil {
+		_ = json.NewDecoder(conn).Decode(&response)
+	}
+	return response
+}
+
+// sessions lists the cluster's sessions, and reports whether one of them runs the attempt.
+func (b outbox) sessions(lease fsm.Fence) (all []Session, held bool) {
+	v := b.machine.View()
+	defer v.Close()
+	sessions, _ := v.Sessions() // a node that cannot read its state stops
+	for _, s := range sessions {
+		leases, _, _ := v.Leases(s.ID)
+		held = held || hasSlot(&s, leases, lease)
+		fragile := slices.ContainsFunc(leases, func(g fsm.Grant) bool {
+			step := b.stepOf(b.machine, g.Task)
+			return step == nil || !survivesCrash(&g, step) || endsSoon(v, g.Task.Job)
+		})
+		all = append(all, Session{ID: s.ID, Worker: s.Worker, Connected: !s.Away, Fragile: fragile})
+	}
+	return all, held
+}
+
+// hasSlot reports whether a session holds a lease, and has not just prefetched it. A worker starts
+// its tasks in the order of their leases.
+func hasSlot(s *fsm.SessionView, leases []fsm.Grant, lease fsm.Fence) bool {
+	i := slices.IndexFunc(leases, func(g fsm.Grant) bool { return g.Fence == lease })
+	if i < 0 {
+		return false
+	}
+	earlier := uint32(0)
+	for _, g := range leases[:i] {
+		if g.Queue == leases[i].Queue {
+			earlier++
+		}
+	}
+	isFull := func(q fsm.QueueSlots) bool { return q.Queue == leases[i].Queue && earlier >= q.Slots }
+	return s.Shared > 0 || !slices.ContainsFunc(s.Queues, isFull)
+}
+
+// survivesCrash reports whether a task runs again after a kill, and after one more by a random
+// fault. A timeout can end the attempt before the cluster notices the loss, and counts as a failure.
+func survivesCrash(g *fsm.Grant, step *dag.Step) bool {
+	retry := step.Options.WithDefaults().Retry
+	hasCrashesLeft := g.Crashes+2 < retry.CrashLimit
+	isLastAttempt := g.Attempt >= g.MaxAttempts || retry.DeadlineMS > 0
+	mayTimeOut := shortestTimeout(g) < ampleTimeout
+	return !g.AtMostOnce && hasCrashesLeft && !(isLastAttempt && mayTimeOut)
+}
+
+// endsSoon reports whether a job or an ancestor may time out before the cluster notices a loss.
+func endsSoon(v *fsm.View, id fsm.JobID) bool {
+	for !id.IsZero() {
+		job, err := v.Job(id)
+		if err != nil {
+			return false // a purged parent has no timeout
+		}
+		options, _ := v.Options(id)
+		timeout := options.GetTimeoutMs()
+		if timeout > 0 && job.CreatedMS+timeout < time.Now().Add(ampleTimeout).UnixMilli() {
+			return true
+		}
+		id = job.PartOf
+	}
+	return false
+}

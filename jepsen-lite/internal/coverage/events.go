@@ -1,0 +1,130 @@
+package coverage
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
+)
+
+// The log shows that an attempt lost its lease, but not why: every aimed fault is an ordinary
+// release. Aimed supplies the reason. Nor does the log show which step of a function was running,
+// until the attempt or a newer one reports that step.
+
+// Aimed is what a run knows about the faults that it has aimed.
+type Aimed struct {
+	// Spares reports whether a task must not be repeated.
+	Spares func(fsm.TaskRef) bool
+	// Evictions has the fault of each attempt whose lease was taken before a step.
+	Evictions map[fsm.Fence]story.Kind
+	Kills     []Kill
+}
+
+// Kill is a kill that was aimed at an attempt after its journal write with the number Sequence.
+type Kill struct {
+	Fence    fsm.Fence
+	Sequence uint64
+	Sessions []uint64 // all that were killed
+}
+
+// cut is the loss of an attempt's lease.
+type cut struct {
+	story.Event
+	order    int  // of the attempt
+	resolved bool // Step is known
+	aimed    bool // a kill that has hit the step that it was meant for
+}
+
+func (c *counter) addCut(a *attempt, kind story.Kind) {
+	c.end(a)
+	if kind == story.Move { // ran sees whether the job has moved
+		return
+	}
+	a.cut = &cut{Event: story.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
+	c.cuts = append(c.cuts, a.cut)
+	c.unresolved[a.Task] = append(c.unresolved[a.Task], a.cut)
+	c.lastCut[a.Task] = a.cut
+}
+
+// end notes that an attempt no longer holds its lease.
+func (c *counter) end(a *attempt) {
+	if s := c.sessions[a.Session]; s != nil {
+		delete(s.leases, a.Fence)
+	}
+}
+
+func (c *counter) release(a *attempt, unstarted bool) {
+	if unstarted {
+		c.end(a)
+		return
+	}
+	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], story.Released))
+}
+
+// lose cuts the attempts of a session that has closed.
+func (c *counter) lose(id uint64, s *session, lost bool) {
+	kind := story.Released
+	if lost {
+		kind = story.Lost
+	}
+	if slices.ContainsFunc(c.aimed.Kills, func(k Kill) bool { return slices.Contains(k.Sessions, id) }) {
+		kind = story.Kill
+	}
+	var attempts []*attempt
+	for fence := range s.leases {
+		attempts = append(attempts, c.attempts[fence])
+	}
+	slices.SortFunc(attempts, func(a, b *attempt) int { return cmp.Compare(a.order, b.order) })
+	used := map[string]uint32{} // by queue
+	for _, a := range attempts {
+		if used[a.Queue]++; used[a.Queue] > s.slots[a.Queue] && s.slots[a.Queue] > 0 {
+			continue // it was only prefetched
+		}
+		c.addCut(a, kind)
+		hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
+		a.cut.aimed = kind == story.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
+	}
+}
+
+// resolve notes that an attempt has reported a step, which is "" for anything but a function's step.
+func (c *counter) resolve(a *attempt, step string) {
+	if own := a.cut; own != nil {
+		a.cut = nil
+		own.Step = step
+		own.resolved = true
+		switch own.Kind {
+		case story.Released: // a worker that gives up a task does not report it
+			own.Kind = story.Repeat
+		case story.Lost:
+			own.Kind = story.Frozen
+		}
+	}
+	for _, earlier := range c.unresolved[a.Task] {
+		if earlier.order < a.order && !earlier.resolved {
+			earlier.Step = step
+			earlier.resolved = true
+		}
+	}
+	c.unresolved[a.Task] = slices.DeleteFunc(c.unresolved[a.Task], func(x *cut) bool { return x.resolved })
+}
+
+func (c *counter) addMove(a *attempt, step string) {
+	if a.previous != nil && a.previous.differs(c.sessions[a.Session]) {
+		c.cuts = append(c.cuts, &cut{Event: story.Event{Job: a.Task.Job, Kind: story.Move, Task: a.Kind, Step: step}})
+	}
+}
+
+// finishEvents lists the events, and counts the kills.
+func (c *counter) finishEvents() {
+	for task := range c.functions { // Order-independent: each has its own row.
+		c.row(task, "").Killed.Applies = false
+	}
+	for _, x := range c.cuts {
+		x.Function = c.functions[x.Task]
+		c.Events = append(c.Events, x.Event)
+		if x.aimed {
+			c.row(x.Task, x.Step).Killed.add(true, true)
+		}
+	}
+}

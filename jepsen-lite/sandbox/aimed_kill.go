@@ -1,0 +1,204 @@
+package sandbox
+
+import (
+	"encoding/json"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
+)
+
+const (
+	// killPause leaves the workers time for the other faults.
+	killPause = time.Second
+	// maxKillTries limits the kills at a step whose result keeps arriving first.
+	maxKillTries = 3
+	// maxMisses ends all kills, for workers that a signal does not reach, as in `docker run`.
+	maxMisses = 8
+	// maxKilledSteps limits the kills in one function, which may have a step for each item.
+	maxKilledSteps = 10
+	// killRecovery is how long a killed task may take to run again: the default lease and a backoff.
+	killRecovery = 18 * time.Second
+)
+
+// killer kills workers in the middle of their tasks, when the leader asks for it. Unlike the
+// leader, it remembers the kills through a failover. Its results may be read after stop.
+type killer struct {
+	run      *run
+	listener net.Listener
+	done     chan struct{}
+	steps    map[string]map[string]*killedStep // by task and step
+
+	misses int
+
+	kills  []coverage.Kill
+	faults []evidence.Fault
+	latest time.Time
+	err    error // of a restart
+}
+
+type killedStep struct {
+	tries int
+	hit   bool
+}
+
+func (r *run) startKiller(listener net.Listener) *killer {
+	k := &killer{run: r, listener: listener, done: make(chan struct{}), steps: map[string]map[string]*killedStep{}}
+	go func() {
+		defer close(k.done)
+		for k.err == nil {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			k.serve(conn)
+		}
+	}()
+	return k
+}
+
+func (k *killer) stop() error {
+	_ = k.listener.Close()
+	<-k.done
+	return k.err
+}
+
+func (k *killer) serve(conn net.Conn) {
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Second)) // the leader may be frozen
+	var q aim.KillRequest
+	if json.NewDecoder(conn).Decode(&q) != nil {
+		return
+	}
+	respond := func(response aim.KillResponse) { _ = json.NewEncoder(conn).Encode(response) }
+	step := k.steps[q.Task][q.Step]
+	switch {
+	case q.Missed && step != nil:
+		step.hit = false
+		k.misses++
+	case q.Missed:
+	case !k.wants(q):
+		respond(aim.KillResponse{Done: true})
+	case time.Since(k.latest) >= killPause && k.run.workersMu.TryLock():
+		defer k.run.workersMu.Unlock()
+		k.kill(q, respond)
+	}
+}
+
+// wants reports whether a step still needs a kill, and may have one.
+func (k *killer) wants(q aim.KillRequest) bool {
+	if k.misses >= maxMisses {
+		return false
+	}
+	if step := k.steps[q.Task][q.Step]; step != nil {
+		return !step.hit && step.tries < maxKillTries
+	}
+	return len(k.steps[q.Task]) < maxKilledSteps
+}
+
+// kill responds before it restarts the workers, because the leader goes on dispatching to them
+// while it waits. Precondition: workersMu is held.
+func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
+	r := k.run
+	victims, sessions, fragile := r.victims(q, processGroup)
+	if len(victims) == 0 || time.Now().After(q.Before) {
+		respond(aim.KillResponse{Fragile: fragile})
+		return
+	}
+	for _, i := range victims {
+		r.workers[i].signal(signalKill)
+	}
+	k.latest = time.Now()
+	respond(aim.KillResponse{Killed: sessions, Done: true})
+
+	if k.steps[q.Task] == nil {
+		k.steps[q.Task] = map[string]*killedStep{}
+	}
+	if k.steps[q.Task][q.Step] == nil {
+		k.steps[q.Task][q.Step] = new(killedStep)
+	}
+	k.steps[q.Task][q.Step].tries++
+	k.steps[q.Task][q.Step].hit = true
+	k.kills = append(k.kills, coverage.Kill{Fence: q.Fence, Sequence: q.Sequence, Sessions: sessions})
+
+	var names []string
+	for _, i := range victims {
+		names = append(names, r.workers[i].name)
+		r.workers[i].kill()
+		if err := r.restartWorker(i); err != nil {
+			k.err = err
+		}
+	}
+	row := coverage.Row{Task: q.Task, Step: q.Step}
+	fault := evidence.Fault{
+		Nemesis: killFault, Target: strings.Join(names, ","), Begin: k.latest.Sub(r.start), End: time.Since(r.start),
+		Effect: "restarted after SIGKILL during " + row.Name(),
+	}
+	k.faults = append(k.faults, fault)
+	r.Note("%6.1fs  %s %s during %q", fault.Begin.Seconds(), killFault, fault.Target, row.Name())
+}
+
+// trailingPID matches the end of a worker's default name, in every SDK.
+var trailingPID = regexp.MustCompile(`-(\d+)$`)
+
+// victims returns the workers to kill for a request, and their sessions. It returns none if the
+// kill has to wait. If the session's name does not reveal its process, it returns all workers.
+// groupOf returns the process group of a process, or 0. Precondition: workersMu is held.
+func (r *run) victims(q aim.KillRequest, groupOf func(pid int) int) (workers []int, sessions []uint64, fragile bool) {
+	const unknown, load = -1, -2
+	owner := func(s aim.Session) int {
+		match := trailingPID.FindStringSubmatch(s.Worker)
+		if match == nil {
+			return unknown
+		}
+		pid, _ := strconv.Atoi(match[1])
+		group := groupOf(pid)
+		if r.load != nil && group == r.load.pid {
+			return load
+		}
+		return slices.IndexFunc(r.workers, func(w *command) bool { return w.pid == group })
+	}
+	target := slices.IndexFunc(q.Sessions, func(s aim.Session) bool { return s.ID == q.Session })
+	if target < 0 || !q.Sessions[target].Connected {
+		return nil, nil, false
+	}
+	victim := owner(q.Sessions[target])
+	awake := 0
+	for i, w := range r.workers {
+		chosen := victim == unknown || victim == i
+		// reviveWorkers has to see an exit, and a freeze has to last.
+		if chosen && (!w.running() || w == r.frozen) {
+			return nil, nil, false
+		}
+		if chosen {
+			workers = append(workers, i)
+		}
+		if w != r.frozen {
+			awake++
+		}
+	}
+	connected := 0
+	for _, s := range q.Sessions {
+		process := owner(s)
+		if s.Connected && process != load {
+			connected++
+		}
+		mayDie := process == victim || process == unknown || victim == unknown && process != load
+		if mayDie && s.Fragile {
+			return nil, nil, true
+		}
+		if mayDie && s.Connected && (process != unknown || victim == unknown) {
+			sessions = append(sessions, s.ID)
+		}
+	}
+	if connected < awake { // a worker is still starting
+		return nil, nil, false
+	}
+	return workers, sessions, false
+}
