@@ -115,7 +115,8 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 		r.workers[i].signal(signalKill)
 	}
 	k.latest = time.Now()
-	respond(aim.KillResponse{Killed: sessions, Done: true})
+	inTime := k.latest.Before(q.Before) // on a busy machine, this process may have had to wait
+	respond(aim.KillResponse{Killed: sessions, Done: inTime})
 
 	if k.steps[q.Task] == nil {
 		k.steps[q.Task] = map[string]*killedStep{}
@@ -124,8 +125,13 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 		k.steps[q.Task][q.Step] = new(killedStep)
 	}
 	k.steps[q.Task][q.Step].tries++
-	k.steps[q.Task][q.Step].hit = true
-	k.kills = append(k.kills, coverage.Kill{Fence: q.Fence, Sequence: q.Sequence, Sessions: sessions})
+	k.steps[q.Task][q.Step].hit = inTime
+	kill := coverage.Kill{Sessions: sessions}
+	if inTime {
+		kill.Fence = q.Fence
+		kill.Sequence = q.Sequence
+	}
+	k.kills = append(k.kills, kill)
 
 	var names []string
 	for _, i := range victims {

@@ -80,12 +80,14 @@ type outbox struct {
 	stream  *engine.Stream
 	plan    plan
 	active  bool // the run wants more faults
+	// starting has the measured steps that the messages start.
+	starting map[*running]bool
 }
 
 // Outgoing implements api.Faults.
 func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Stream, o *engine.Outgoing) (err error) {
 	p, active := in.dir.plan()
-	box := outbox{in, m, to, p, active}
+	box := outbox{Injector: in, machine: m, stream: to, plan: p, active: active, starting: map[*running]bool{}}
 	if active {
 		box.killIfDue()
 		if o.Grants, err = box.disturbGrants(ctx, o.Grants); err != nil {
@@ -98,6 +100,7 @@ func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Str
 		}
 	}
 	box.resumeStalls(o)
+	box.startClocks()
 	box.scheduleWakeUp()
 	return nil
 }

@@ -23,10 +23,10 @@ const (
 	minKillable = 10 * time.Millisecond
 	// maxKillDelay limits the wait for the middle of a long step, or of one that has never finished.
 	maxKillDelay = 5 * time.Second
-	// A step's duration is the median of its latest runs. One run is enough if it was this long, since
-	// a cold start then matters little.
-	minSamples  = 3
-	maxSamples  = 9
+	// A step's duration comes from its latest runs. One run is enough if it was as long as longSample,
+	// since a cold start then matters little.
+	minSamples  = 7
+	maxSamples  = 15
 	longSample  = 500 * time.Millisecond
 	killTimeout = time.Second
 	// refusalPause spares the leader a scan of all leases for each attempt.
@@ -97,13 +97,17 @@ type target struct {
 	obstacle Obstacle // the latest that was recorded
 }
 
-// killDelay returns the middle of the step, and false if the step is too short.
+// killDelay returns when the middle fifth of the step begins, and false if the step is too short.
+// A kill must come within half as long again.
 func (t *target) killDelay() (time.Duration, bool) {
 	if len(t.samples) == 0 || len(t.samples) < minSamples && slices.Min(t.samples) < longSample {
 		return maxKillDelay, true
 	}
-	median := slices.Sorted(slices.Values(t.samples))[(len(t.samples)-1)/2]
-	return min(median/2, maxKillDelay), median >= minKillable
+	// A busy machine only adds to the measure, and a kill after the last effect would show nothing.
+	// So take the shortest run, apart from those that are so short that they have skipped the work.
+	sorted := slices.Sorted(slices.Values(t.samples))
+	i, _ := slices.BinarySearch(sorted, sorted[(len(sorted)-1)/2]/2)
+	return min(sorted[i]*2/5, maxKillDelay), sorted[i] >= minKillable
 }
 
 // running is a step that a worker has been told to start.
@@ -140,6 +144,7 @@ func (b outbox) started(fence fsm.Fence, task fsm.TaskRef, at start, sequence ui
 		return
 	}
 	remember(b.running, fence, r)
+	b.starting[r] = true
 	delay, possible := r.killDelay()
 	if !possible {
 		b.noteObstacle(r, TooShort)
@@ -147,6 +152,16 @@ func (b outbox) started(fence fsm.Fence, task fsm.TaskRef, at start, sequence ui
 		r.armed = true
 		r.delay = delay
 		b.doomed[fence] = r
+	}
+}
+
+// startClocks is called when the outbox is about to be sent. The faults of other tasks in it may
+// have delayed it by several commits.
+func (b outbox) startClocks() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for r := range b.starting {
+		r.since = time.Now()
 	}
 }
 

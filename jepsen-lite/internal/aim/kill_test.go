@@ -71,3 +71,13 @@ func TestKill_SparesTasksThatMightNotSurvive(t *testing.T) {
 		}
 	}
 }
+
+func TestKillDelay_IgnoresDelaysAndShortcuts(t *testing.T) {
+	step := new(target)
+	for _, ms := range []time.Duration{130, 1, 100, 65, 90, 60, 140} {
+		step.samples = append(step.samples, ms*time.Millisecond)
+	}
+	if delay, possible := step.killDelay(); delay != 24*time.Millisecond || !possible {
+		t.Errorf("the delay is %v, possible: %v", delay, possible)
+	}
+}

@@ -23,7 +23,7 @@ type Aimed struct {
 
 // Kill is a kill that was aimed at an attempt after its journal write with the number Sequence.
 type Kill struct {
-	Fence    fsm.Fence
+	Fence    fsm.Fence // zero if the kill came too late
 	Sequence uint64
 	Sessions []uint64 // all that were killed
 }
