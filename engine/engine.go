@@ -157,6 +157,8 @@ type Engine struct {
 	packer    fsm.Packer      // packs proposed entries
 	dirty     []*Stream       // streams with something new in their outbox
 	verifyCtx context.Context // Run's context, for the rounds of ReadIndex
+
+	distributed uint64 // index of the last entry whose grants were passed on, or that precedes the term
 }
 
 // New checks the configuration. It starts nothing.
@@ -210,6 +212,7 @@ func (e *Engine) begin(ctx context.Context) error {
 		return fmt.Errorf("engine: read sessions: %w", err)
 	}
 	e.cfg.Time.begin(v.NowMS(), v.WallMS(), e.cfg.Machine.TwoTimes())
+	e.distributed = v.Index()
 	e.sessions.load(all, e.mono())
 	if err := e.loadTaskHeartbeats(v); err != nil {
 		return fmt.Errorf("engine: read leases: %w", err)

@@ -3,7 +3,12 @@ package engine
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
 // Session IDs are small consecutive numbers that every reader sees, so a worker names its session
@@ -59,4 +64,42 @@ func (sess *session) admits(s *Stream) bool {
 		return sess.key != sess.id || sess.stream == nil || sess.stream.polls
 	}
 	return s.owner == owner{} || s.owner == sess.owner
+}
+
+// scope is what a session may be given. It never changes.
+type scope struct{ queues, tasks []string }
+
+func scopeOf(queues []string, kinds []*fsmpb.TaskKind) scope {
+	tasks := make([]string, len(kinds))
+	for i, k := range kinds {
+		tasks[i] = k.GetName()
+	}
+	return scope{queues: queues, tasks: tasks}
+}
+
+// SessionScope returns the namespace, the queues and the tasks of a session that SessionOf has
+// found. The namespace is "" if it has been closed since. The caller must not change the lists.
+func (e *Engine) SessionScope(id uint64) (namespace string, queues, tasks []string) {
+	sess := e.sessions.find(id)
+	if sess == nil {
+		return "", nil, nil
+	}
+	return sess.namespace, sess.scope.queues, sess.scope.tasks
+}
+
+// owner identifies the worker of a session. Session IDs count from 1 in every cluster, so after a
+// restore, or a restart of a temporary cluster, a worker's old ID may be that of another worker.
+// Resuming it would disconnect that worker and take its tasks. The zero owner is not compared.
+type owner [sha256.Size]byte
+
+func ownerOf(namespace, worker string, of scope) owner {
+	var names []string
+	for _, q := range of.queues {
+		names = append(names, "queue "+q)
+	}
+	for _, task := range of.tasks {
+		names = append(names, "task "+task)
+	}
+	slices.Sort(names)
+	return sha256.Sum256([]byte(strings.Join(append(names, namespace, worker), "\n")))
 }

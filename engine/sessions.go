@@ -24,6 +24,7 @@ type session struct {
 	key       uint64 // see SessionOf
 	namespace string
 	owner     owner
+	scope     scope
 	ttl       time.Duration
 	slots     int
 	stream    *Stream // nil: not connected
@@ -50,16 +51,21 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 			slots += int(q.Slots)
 			queues = append(queues, q.Queue)
 		}
-		sess := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
+		ttl := time.Duration(v.TTLMS) * time.Millisecond
+		sess := s.add(v.ID, v.Namespace, scopeOf(queues, v.Kinds), ttl, slots, now)
 		s.setKey(sess, v.Key)
 		sess.away = v.Away
 		sess.lastHeard.Store(int64(now - time.Duration(v.SilentMS)*time.Millisecond))
-		sess.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
+		sess.owner = ownerOf(v.Namespace, v.Worker, sess.scope)
 	}
 }
 
-func (s *sessions) add(id uint64, namespace string, ttl time.Duration, slots int, now time.Duration) *session {
-	sess := &session{id: id, namespace: namespace, ttl: ttl, slots: slots}
+// add publishes a session. Its scope must be complete by then, because other goroutines check tokens
+// against it.
+func (s *sessions) add(
+	id uint64, namespace string, of scope, ttl time.Duration, slots int, now time.Duration,
+) *session {
+	sess := &session{id: id, namespace: namespace, scope: of, ttl: ttl, slots: slots}
 	sess.lastHeard.Store(int64(now))
 	if len(s.byID) == 0 {
 		s.lastCheck = now
@@ -128,7 +134,7 @@ func (e *Engine) opened(r *request) {
 	}
 	sess, known := e.sessions.byID[a.Session]
 	if !known {
-		sess = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
+		sess = e.sessions.add(a.Session, r.namespace, r.opens.scope, r.opens.ttl, r.opens.slots, e.mono())
 		sess.owner, r.opens.created = r.opens.owner, true
 		e.sessions.setKey(sess, r.opens.key)
 	}
@@ -145,11 +151,13 @@ func (e *Engine) opened(r *request) {
 
 // connect makes a stream the session's only one.
 func (e *Engine) connect(sess *session, s *Stream) {
+	s.connectedIndex, s.inherited = e.distributed, sess.unsent
 	if old := sess.stream; old != nil && old != s {
+		s.inherited = append(s.inherited, old.takeUnsent()...)
 		old.end(ErrStreamReplaced)
 	}
 	sess.stream, sess.sequence = s, max(sess.sequence, s.sequence)
-	sess.unsent = nil // catchUp sends them
+	sess.unsent = nil
 	e.markAttached(sess)
 	s.session.Store(sess)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -253,18 +254,64 @@ func TestOpenStream_WhatTheOpeningGrantedComesOnce(t *testing.T) {
 	})
 }
 
-// The loop may process the entry that granted a task after the worker has got the task from the
-// state and reported it.
+// The state may have a lease whose entry the loop has not processed yet.
 func TestOpenStream_WhatTheStateHadIsNotGivenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
+		session := w.connect(1, "a").Session()
+		w.log.keep(1)
+		var submitting sync.WaitGroup
+		submitting.Go(func() { w.submit(job(single(t, "a"), `1`)) })
+		synctest.Wait()
+		s, _, err := w.eng.OpenStream(w.ctx(), Hello{Session: session})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var before, after Outgoing
+		err = s.Take(&before)
+		w.log.give(0)
+		submitting.Wait()
+		if err = errors.Join(err, s.Take(&after)); err != nil || len(before.Grants)+len(after.Grants) != 1 {
+			t.Errorf("it is given %d tasks, and then %d: %v", len(before.Grants), len(after.Grants), err)
+		}
+	})
+}
+
+func TestOpenStream_MergesUnsentGrantsWithThoseOfALostResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		s := w.connect(3, "a")
 		w.submit(job(single(t, "a"), `1`))
-		s := w.connect(1, "a")
-		g := grants(t, s, 1)[0]
-		s.grant(&g)
-		var o Outgoing
-		if err := s.Take(&o); err != nil || len(o.Grants) > 0 {
-			t.Errorf("it is given %d tasks, %v", len(o.Grants), err)
+		lost := grants(t, s, 1)[0]
+		canceled, unsent := job(single(t, "a"), `2`), job(single(t, "a"), `3`)
+		w.submit(canceled, unsent)
+		if _, _, err := w.eng.Cancel(w.ctx(), fsm.JobID(canceled.Job), ""); err != nil {
+			t.Fatal(err)
+		}
+		s, _, err := w.eng.OpenStream(w.ctx(), Hello{Session: s.Session()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := next(t, s).Grants
+		if len(got) != 2 || got[0].Fence != lost.Fence || got[1].Task.Job != fsm.JobID(unsent.Job) {
+			t.Errorf("it is given %+v", got)
+		}
+	})
+}
+
+func TestSessionScope_SurvivesAChangeOfLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		key := w.connect(1, "a").Session()
+		for term := range 2 {
+			namespace, queues, tasks := w.eng.SessionScope(w.eng.SessionOf(key))
+			if namespace != "default" || !slices.Equal(queues, []string{"default"}) || !slices.Equal(tasks, []string{"a"}) {
+				t.Errorf("term %d: %q, %q, %q", term, namespace, queues, tasks)
+			}
+			if err := w.endTerm(); err != nil {
+				t.Fatal(err)
+			}
+			w.begin()
 		}
 	})
 }

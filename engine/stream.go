@@ -27,6 +27,7 @@ type Stream struct {
 	wait    time.Duration // see Hello.Wait
 	slots   int
 	owner   owner
+	scope   scope  // of the session to open
 	key     uint64 // of the session to open
 
 	polls    bool   // see Hello.Polls
@@ -35,13 +36,16 @@ type Stream struct {
 	dirty    bool   // owned by the loop: the outbox changed in this iteration
 	created  bool   // owned by the loop: this stream's hello created the session
 
-	mu             sync.Mutex // guards the fields below
-	out            Outgoing
-	input          int           // bytes of out.Grants' inputs
-	deliveredIndex uint64        // catchUp has delivered the session's grants up to this log index
-	unacked        int           // accepted reports whose acknowledgments have not been taken
-	room           chan struct{} // closed when unacked falls; nil if nobody waits
-	ended          error
+	// The loop sets these fields when it connects the stream; see catchUp.
+	connectedIndex uint64      // the grants of later entries arrive in the outbox
+	inherited      []fsm.Grant // earlier grants that no stream has taken
+
+	mu      sync.Mutex // guards the fields below
+	out     Outgoing
+	input   int           // bytes of out.Grants' inputs
+	unacked int           // accepted reports whose acknowledgments have not been taken
+	room    chan struct{} // closed when unacked falls; nil if nobody waits
+	ended   error
 }
 
 // Outgoing is what must be sent to a worker.
@@ -75,9 +79,6 @@ const inputMax = 4 << 20
 func (s *Stream) grant(g *fsm.Grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if g.Fence.Index <= s.deliveredIndex { // already delivered; a duplicate could make the worker run it again
-		return
-	}
 	size := len(g.Input)
 	for _, in := range g.Items {
 		size += len(in)
@@ -99,7 +100,7 @@ func (s *Stream) takeUnsent() []fsm.Grant {
 	defer s.mu.Unlock()
 	all := s.out.Grants
 	s.out.Grants, s.input = nil, 0
-	return slices.DeleteFunc(all, func(g fsm.Grant) bool { return g.Fence.Index <= s.deliveredIndex })
+	return slices.DeleteFunc(all, func(g fsm.Grant) bool { return g.Fence.Index <= s.connectedIndex })
 }
 
 // minUnacked is how many acknowledgments may be pending for any worker. One with many slots may

@@ -3,10 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -54,7 +51,8 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		queues = append(queues, q.GetQueue())
 	}
 	if h.Open != nil {
-		s.owner = ownerOf(h.Open.GetNamespace(), h.Open.GetWorker(), queues, h.Open.GetKinds())
+		s.scope = scopeOf(queues, h.Open.GetKinds())
+		s.owner = ownerOf(h.Open.GetNamespace(), h.Open.GetWorker(), s.scope)
 	}
 	if n := h.Open.GetSlots(); n > 0 {
 		s.slots = int(n) // the queues share these slots; their own numbers are weights
@@ -85,14 +83,14 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		s.Abandon()
 		return nil, Welcome{}, err
 	}
-	drop, index, err := s.catchUp(h.Held)
+	drop, err := s.catchUp(h.Held)
 	if err != nil {
 		s.Abandon()
 		return nil, Welcome{}, err
 	}
 	sess := s.session.Load()
 	if resumed && h.Open != nil && !h.ReportsLostLeases {
-		sess.resumedIndex.Store(index)
+		sess.resumedIndex.Store(s.connectedIndex)
 	}
 	return s, Welcome{Session: sess.id, Key: sess.key, TTL: sess.ttl, Resumed: resumed, Drop: drop}, nil
 }
@@ -195,81 +193,3 @@ func (m *abandon) deliver(e *Engine) {
 }
 
 func (m *abandon) refuse(error) {}
-
-// catchUp reconciles the attempts that the worker holds with the session's leases in the state. It
-// runs after the stream was connected, so every grant is in the view or arrives through the outbox.
-// A grant that is in both is dropped from the outbox, whenever it arrives. index is that of the
-// view.
-func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, index uint64, err error) {
-	v := s.e.cfg.Machine.View()
-	defer v.Close()
-	leases, revokes, err := v.Leases(s.session.Load().id)
-	if err != nil {
-		return nil, 0, err
-	}
-	runs := make(map[fsm.Fence]bool, len(held)) // true if the state has the lease too
-	for _, f := range held {
-		runs[f] = false
-	}
-	var missing []fsm.Grant
-	for _, g := range leases {
-		if _, has := runs[g.Fence]; has {
-			runs[g.Fence] = true
-		} else {
-			missing = append(missing, g)
-		}
-	}
-	var tell []fsm.Revoke
-	var release []*fsmpb.Command
-	for _, r := range revokes {
-		if _, has := runs[r.Fence]; has {
-			runs[r.Fence] = true
-			tell = append(tell, r)
-		} else { // revoked and not running: free the slot
-			release = append(release, releaseCommand(r.Session, r.Fence, r.Task))
-		}
-	}
-	for _, f := range held {
-		if !runs[f] {
-			drop = append(drop, f)
-		}
-	}
-	s.prime(v.Index(), missing, tell)
-	if len(release) > 0 {
-		s.e.enqueue(s.namespace(), release...)
-	}
-	return drop, v.Index(), nil
-}
-
-// prime puts the grants and revocations from the view at index ahead of those that arrived since.
-func (s *Stream) prime(index uint64, missing []fsm.Grant, revokes []fsm.Revoke) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, g := range s.out.Grants {
-		if g.Fence.Index > index {
-			missing = append(missing, g)
-		}
-	}
-	s.out.Grants, s.deliveredIndex = missing, index
-	s.out.Revokes = append(revokes, s.out.Revokes...) // a duplicate revocation is harmless
-	if !s.out.empty() {
-		s.signal()
-	}
-}
-
-// owner identifies the worker of a session. Session IDs count from 1 in every cluster, so after a
-// restore, or a restart of a temporary cluster, a worker's old ID may be that of another worker.
-// Resuming it would disconnect that worker and take its tasks. The zero owner is not compared.
-type owner [sha256.Size]byte
-
-func ownerOf(namespace, worker string, queues []string, kinds []*fsmpb.TaskKind) owner {
-	var names []string
-	for _, q := range queues {
-		names = append(names, "queue "+q)
-	}
-	for _, k := range kinds {
-		names = append(names, "task "+k.GetName())
-	}
-	slices.Sort(names)
-	return sha256.Sum256([]byte(strings.Join(append(names, namespace, worker), "\n")))
-}

@@ -137,6 +137,16 @@ func (m *Machine) Read(ctx context.Context, f func(*View) error) (err error) {
 	return f(v)
 }
 
+// ReadLeases is View.ListedLeases. It opens no view if there is nothing to read.
+func (m *Machine) ReadLeases(session uint64, listed []ListedLease) ([]Grant, []Revoke, error) {
+	if len(listed) == 0 {
+		return nil, nil, nil
+	}
+	v := m.View()
+	defer v.Close()
+	return v.ListedLeases(session, listed)
+}
+
 // Tokens returns the cluster's API tokens. It returns nil if there are none, in which case callers
 // need no token.
 func (m *Machine) Tokens() *Tokens { return tokens.Of(m.Machine) }

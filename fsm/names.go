@@ -49,6 +49,8 @@ type (
 	Grant = txn.Grant
 	// Revoke tells a session to stop an attempt whose result is no longer wanted.
 	Revoke = txn.Revoke
+	// ListedLease is a lease as Machine.SessionLeases lists it.
+	ListedLease = kernel.ListedLease
 	// Finished is a job that reached a terminal state.
 	Finished = txn.Finished
 	// HashResult is the state hash at one index, asked for by a HashState command.

@@ -1,9 +1,9 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -30,15 +30,31 @@ type AppendCount struct {
 // appends. Only a restore causes that.
 func (v *View) LostAppends(session uint64, counts []AppendCount) (lost bool, err error) {
 	defer record.Catch(&err)
-	incomplete := map[Fence]bool{}
 	for _, c := range counts {
-		if stream.StoredAppends(v.Disk, c.Task, c.Fence) < c.Count {
-			incomplete[c.Fence] = true
+		if stream.StoredAppends(v.Disk, c.Task, c.Fence) >= c.Count {
+			continue
+		}
+		if b := v.Disk.Get(record.KeyLease(session, c.Fence)); b != nil && !dispatch.DecodeLease(b).Revoked {
+			return true, nil
 		}
 	}
-	if len(incomplete) == 0 {
-		return false, nil
-	}
-	leases, _, err := v.Leases(session)
-	return slices.ContainsFunc(leases, func(g Grant) bool { return incomplete[g.Fence] }), err
+	return false, nil
+}
+
+// LostAppends is View.LostAppends for the state as last applied. It commits nothing, because each
+// poll of a worker whose tasks append to streams comes here.
+func (m *Machine) LostAppends(session uint64, counts []AppendCount) (lost bool, err error) {
+	err = m.ReadApplied(func(r job.Reader) {
+		stored := make(map[Fence]uint64) // so that the session's leases limit the lookups
+		for _, c := range counts {
+			if l := m.LeaseAt(session, c.Fence, c.Task); l == nil || l.Revoked {
+				continue
+			}
+			if _, ok := stored[c.Fence]; !ok {
+				stored[c.Fence] = stream.StoredAppends(r, c.Task, c.Fence)
+			}
+			lost = lost || stored[c.Fence] < c.Count
+		}
+	})
+	return lost, err
 }

@@ -62,9 +62,7 @@ func (s *server) lostAppends(session uint64, counts ...fsm.AppendCount) (bool, e
 	if session == 0 || len(counts) == 0 {
 		return false, nil
 	}
-	v := s.host.Machine().View()
-	defer v.Close()
-	return v.LostAppends(session, counts)
+	return s.host.Machine().LostAppends(session, counts)
 }
 
 // checkAppends rejects a checkpoint that would cover lost values.

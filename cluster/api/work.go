@@ -149,7 +149,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	s.signalTypes.Note(eng, welcome.Key, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
-	if announcement != nil && (!announces || welcome.Resumed && !s.hasAnnounced(welcome.Session)) {
+	if announcement != nil && (!announces || welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session)) {
 		w.unannounced = announcement
 	}
 	return w, &apiv1.Welcome{
@@ -166,17 +166,9 @@ func (s *server) resumableSession(ctx context.Context, eng *engine.Engine, key u
 	if session == 0 || a.Unlimited() {
 		return session
 	}
-	v := s.host.Machine().View()
-	defer v.Close()
-	of, err := v.Session(session)
-	at := &authz.Target{Namespace: of.Namespace}
-	for _, q := range of.Queues {
-		at.Queues = append(at.Queues, q.Queue)
-	}
-	for _, k := range of.Kinds {
-		at.Tasks = append(at.Tasks, k.GetName())
-	}
-	if err != nil || a.Check(policyByPath[apiv1connect.FanfoldWorkProcedure].rule(), at) != nil {
+	at := new(authz.Target)
+	at.Namespace, at.Queues, at.Tasks = eng.SessionScope(session)
+	if at.Namespace == "" || a.Check(policyByPath[apiv1connect.FanfoldWorkProcedure].rule(), at) != nil {
 		return 0
 	}
 	return session
@@ -429,12 +421,6 @@ func (s *server) supportsAnnounce() bool { return s.host.Machine().Version() >= 
 
 func (s *server) supportsAtMostOnce() bool {
 	return s.host.Machine().Version() >= fsm.VersionAtMostOnce
-}
-
-func (s *server) hasAnnounced(session uint64) bool {
-	v := s.host.Machine().View()
-	defer v.Close()
-	return v.Announced(session)
 }
 
 // announceLate announces a worker that connected before the cluster's upgrade was finished.

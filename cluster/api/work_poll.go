@@ -186,13 +186,20 @@ func (s *server) revokesOf(session uint64, held []*apiv1.Fence, overdue []fsm.Re
 	if len(held) == 0 {
 		return nil, nil
 	}
-	v := s.host.Machine().View()
-	defer v.Close()
-	grants, revokes, err := v.Leases(session)
-	verdicts := make(map[fsm.Fence]*apiv1.Revoke, len(grants)+len(revokes))
-	for _, g := range grants {
-		verdicts[g.Fence] = nil
+	leases, err := s.host.Machine().SessionLeases(session)
+	if err != nil {
+		return nil, err
 	}
+	verdicts := make(map[fsm.Fence]*apiv1.Revoke, len(leases))
+	var revoked []fsm.ListedLease
+	for _, l := range leases {
+		if l.Revoked {
+			revoked = append(revoked, l)
+		} else {
+			verdicts[l.Fence] = nil
+		}
+	}
+	_, revokes, err := s.host.Machine().ReadLeases(session, revoked)
 	for _, r := range append(overdue, revokes...) {
 		verdicts[r.Fence] = convert.Revoke(r)
 	}

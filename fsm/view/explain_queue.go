@@ -167,13 +167,10 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 
 // sessionsOffering lists the sessions that have registered a task. It reads the leases of no others.
 func (v View) sessionsOffering(namespace, task string) (all []SessionView) {
-	var queues map[uint32]*dispatch.Queue
+	queues := &queueNames{v: v}
 	for k, b := range v.Disk.ScanTag(record.TagSession) {
 		s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), slices.Clone(b))
 		if s.Namespace == namespace && offers(s, task) {
-			if queues == nil {
-				queues = v.QueuesByID()
-			}
 			all = append(all, v.session(s, queues))
 		}
 	}

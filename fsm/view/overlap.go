@@ -10,35 +10,39 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// overlapRules gives txn.Grant.MayOverlap for the stored leases of one session.
-type overlapRules struct {
+// overlapLimits finds the stored limits that forbid overlap.
+type overlapLimits struct {
 	v      View
 	loaded bool
-	limits []*dispatch.Limit // those that forbid overlap
+	limits []*dispatch.Limit
 }
 
-func (r *overlapRules) allow(j *job.Job, g *dag.Graph, step uint32, queue, kind string) bool {
-	if r.v.State.Version < meta.VersionSilence {
-		return false
-	}
+// forbid reports whether one of the limits applies to a lease.
+func (r *overlapLimits) forbid(l *dispatch.Lease) bool {
 	if !r.loaded {
 		r.loaded = true
-		r.v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, b []byte) bool {
-			if l := dispatch.DecodeLimit(record.BigEndian.Uint32(k[1:]), b); l.Namespace == j.Namespace && l.ForbidsOverlap() {
-				r.limits = append(r.limits, l)
+		for k, b := range r.v.Disk.ScanTag(record.TagLimit) {
+			if limit := dispatch.DecodeLimit(record.BigEndian.Uint32(k[1:]), b); limit.ForbidsOverlap() {
+				r.limits = append(r.limits, limit)
 			}
-			return true
-		})
+		}
 	}
-	limited := slices.ContainsFunc(r.limits, func(l *dispatch.Limit) bool {
-		return l.Bounds(&dispatch.Queue{Namespace: j.Namespace, Name: queue}, &dispatch.Kind{Name: kind})
-	})
-	return !limited && !j.Exclusive(r.v.Disk, g, step, r.load)
+	if len(r.limits) == 0 {
+		return false
+	}
+	queue := dispatch.DecodeQueue(l.Queue, r.v.Disk.MustGet(record.KeyQueue(l.Queue)))
+	kind := dispatch.DecodeKind(l.Kind, r.v.Disk.MustGet(record.KeyKind(l.Kind)))
+	return slices.ContainsFunc(r.limits, func(limit *dispatch.Limit) bool { return limit.Bounds(queue, kind) })
 }
 
-func (r *overlapRules) load(id record.JobID) (*job.Job, *dag.Graph) {
-	if j := job.ReadJob(r.v.Disk, id); j != nil && !j.Purged {
-		return j, r.v.StoredGraph(j.Graph)
+// mayOverlap gives txn.Grant.MayOverlap for a task that no limit restricts.
+func (v View) mayOverlap(j *job.Job, g *dag.Graph, step uint32) bool {
+	return v.State.Version >= meta.VersionSilence && !j.Exclusive(v.Disk, g, step, v.jobWithGraph)
+}
+
+func (v View) jobWithGraph(id record.JobID) (*job.Job, *dag.Graph) {
+	if j := job.ReadJob(v.Disk, id); j != nil && !j.Purged {
+		return j, v.StoredGraph(j.Graph)
 	}
 	return nil, nil
 }

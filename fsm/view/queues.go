@@ -48,6 +48,25 @@ func (v View) QueuesByID() map[uint32]*dispatch.Queue {
 	return all
 }
 
+// queueNames looks up the names of queues one by one, and each only once. A scan of all queues
+// would also pass the old versions of their records, of which each commit adds some.
+type queueNames struct {
+	v     View
+	names map[uint32]string
+}
+
+func (n *queueNames) of(id uint32) string {
+	name, ok := n.names[id]
+	if !ok {
+		if n.names == nil {
+			n.names = make(map[uint32]string)
+		}
+		name = dispatch.DecodeQueue(id, n.v.Disk.MustGet(record.KeyQueue(id))).Name
+		n.names[id] = name
+	}
+	return name
+}
+
 // Queues lists the queues, sorted by namespace and name.
 func (v View) Queues() (all []QueueView, err error) {
 	defer record.Catch(&err)

@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -59,9 +57,9 @@ func (v View) worker(session uint64) string {
 // Sessions lists the live sessions, sorted by ID.
 func (v View) Sessions() (all []SessionView, err error) {
 	defer record.Catch(&err)
-	queues := v.QueuesByID()
+	queues := queueNames{v: v}
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, b []byte) bool {
-		all = append(all, v.session(dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)), queues))
+		all = append(all, v.session(dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)), &queues))
 		return true
 	})
 	return all, nil
@@ -74,10 +72,10 @@ func (v View) Session(id uint64) (s SessionView, err error) {
 	if b == nil {
 		return s, job.ErrNotFound
 	}
-	return v.session(dispatch.DecodeSession(id, b), v.QueuesByID()), nil
+	return v.session(dispatch.DecodeSession(id, b), &queueNames{v: v}), nil
 }
 
-func (v View) session(s *dispatch.Session, queues map[uint32]*dispatch.Queue) SessionView {
+func (v View) session(s *dispatch.Session, queues *queueNames) SessionView {
 	view := SessionView{
 		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
 		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared,
@@ -92,60 +90,11 @@ func (v View) session(s *dispatch.Session, queues map[uint32]*dispatch.Queue) Se
 	})
 	view.Hosting, view.SilentMS = s.Hosting(), s.SilenceMS(v.State.NowMS)
 	for _, g := range s.Slots {
-		view.Queues = append(view.Queues, QueueSlots{Queue: queues[g.Queue].Name, Slots: g.Slots, Prefetch: g.Prefetch, Used: used[g.Queue]})
+		view.Queues = append(view.Queues, QueueSlots{
+			Queue: queues.of(g.Queue), Slots: g.Slots, Prefetch: g.Prefetch, Used: used[g.Queue],
+		})
 	}
 	return view
-}
-
-// EachLease calls f for each lease of a session, oldest first.
-func (v View) EachLease(session uint64, f func(record.Fence, *dispatch.Lease)) {
-	low := record.KeySession(session)
-	low[0] = record.TagLease
-	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
-		_, fence := record.ParseLease(k)
-		f(fence, dispatch.DecodeLease(b))
-		return true
-	})
-}
-
-// Leases lists what a session holds: the attempts that it should run, and the revoked attempts that
-// still occupy a slot.
-func (v View) Leases(session uint64) (grants []txn.Grant, revokes []txn.Revoke, err error) {
-	defer record.Catch(&err)
-	queues, overlaps := v.QueuesByID(), overlapRules{v: v}
-	v.EachLease(session, func(f record.Fence, l *dispatch.Lease) {
-		if l.Revoked {
-			revokes = append(revokes, txn.Revoke{Session: session, Fence: f, Task: l.Ref, Cause: l.Cause, Reason: v.endReason(l.Ref.Job)})
-			return
-		}
-		grants = append(grants, v.grant(session, f, l, queues[l.Queue].Name, &overlaps))
-	})
-	return grants, revokes, nil
-}
-
-func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue string, overlaps *overlapRules) txn.Grant {
-	j := job.ReadJob(v.Disk, l.Ref.Job)
-	g := v.StoredGraph(j.Graph)
-	s := g.Step(dag.StepID(l.Ref.Step))
-	kind, tk := s.Task, &j.Steps[l.Ref.Step].Task
-	if !s.Single() {
-		tk = job.DecodeTask(v.Disk.MustGet(record.KeyTask(l.Ref)))
-		if s.Kind == dag.StepFold && s.Merge != "" && dag.NodeOf(l.Ref.Shard).Level > 1 {
-			kind = s.Merge
-		}
-	}
-	var journal *job.Excerpt
-	if s.Function() {
-		journal = job.ReadExcerpt(v.Disk, l.Ref, job.ReadJournal(v.Disk, l.Ref), false)
-	}
-	return txn.Grant{
-		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
-		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, MaxAttempts: s.Options.WithDefaults().Retry.MaxAttempts,
-		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
-		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
-		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
-		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, l.Ref.Step, queue, kind), AtMostOnce: s.Options.AtMostOnce,
-	}
 }
 
 // RunningView is an attempt that a session holds.
@@ -202,7 +151,7 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 	}
 	sp := &plan.Steps[i]
 	version := j.Opts.GetVersion()
-	queues := v.QueuesByID()
+	queues := queueNames{v: v}
 	all, err := v.Sessions()
 	for _, s := range all {
 		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == sp.Opts.Queue })
@@ -215,7 +164,7 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 		v.EachLease(s.ID, func(f record.Fence, l *dispatch.Lease) {
 			if s.Shared > 0 {
 				fences = append(fences, f)
-			} else if queues[l.Queue].Name == sp.Opts.Queue && left > 0 {
+			} else if queues.of(l.Queue) == sp.Opts.Queue && left > 0 {
 				fences, left = append(fences, f), left-1
 			}
 		})

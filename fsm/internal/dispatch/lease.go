@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"bytes"
+	"iter"
 	"maps"
 	"slices"
 
@@ -80,6 +81,20 @@ func (s *Session) Lease(f record.Fence) *Lease { return s.leases[f] }
 // Fences returns the fencing tokens of the session's leases in ascending order.
 func (s *Session) Fences() []record.Fence {
 	return slices.SortedFunc(maps.Keys(s.leases), record.Fence.Compare)
+}
+
+// Leases yields the session's leases in no order, except those of ranges.
+func (s *Session) Leases() iter.Seq2[record.Fence, *Lease] {
+	return maps.All(s.leases) // Order-independent: only readers outside Apply call it, and they sort.
+}
+
+// HasRanges reports whether the session has leases that Leases leaves out.
+func (s *Session) HasRanges() bool {
+	used := 0
+	for _, g := range s.Slots {
+		used += int(g.used)
+	}
+	return used > len(s.leases)
 }
 
 // LeaseCount returns the number of leases of all sessions, including revoked ones and those in

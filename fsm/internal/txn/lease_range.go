@@ -183,16 +183,25 @@ func (t *Tx) flushRanges() {
 	t.NewRanges = t.NewRanges[:0]
 }
 
+// RangesOf returns the ranges of a session, in the order of their fencing tokens.
+func (m *Env) RangesOf(s *dispatch.Session) (found []*LeaseRange) {
+	for _, all := range m.ranges { // Order-independent: sorted below.
+		for _, x := range all {
+			if x.Session == s {
+				found = append(found, x)
+			}
+		}
+	}
+	slices.SortFunc(found, func(a, b *LeaseRange) int { return a.Fence.Compare(b.Fence) })
+	return found
+}
+
 // RangeLeases counts the leases that a session has in ranges, by queue. The invariant checker uses
 // it.
 func (m *Env) RangeLeases(s *dispatch.Session) map[uint32]uint32 {
 	byQueue := make(map[uint32]uint32)
-	for _, all := range m.ranges { // Order-independent: only counts.
-		for _, x := range all {
-			if x.Session == s {
-				byQueue[x.Queue] += uint32(x.Len())
-			}
-		}
+	for _, x := range m.RangesOf(s) {
+		byQueue[x.Queue] += uint32(x.Len())
 	}
 	return byQueue
 }
