@@ -1,7 +1,7 @@
 // Command fanfold-peer runs one benchmark workload against a running cluster. The harness in the
 // peers directory starts it, and runs the same workloads on other task systems; see README.md.
 //
-//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7|W8
+//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7|W8|W9
 //
 // It prints one line of JSON. The cluster must be fresh, because W2 and W7 count all its jobs.
 package main
@@ -28,13 +28,14 @@ const (
 
 // peer holds what a workload needs: a client, and the times that the handlers record.
 type peer struct {
+	config   sdk.ClientConfig
 	client   *sdk.Client
 	recorder *recorder
 }
 
 var workloads = map[string]func(context.Context, *peer) (line, error){
 	"W1": enqueue, "W2": drain, "W3": latency, "W4": chains, "W5": mapReduce, "W6": functions, "W7": sustained,
-	"W8": steady,
+	"W8": steady, "W9": fleet,
 }
 
 func main() {
@@ -46,18 +47,19 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 1 || workloads[args[0]] == nil {
-		return errors.New("name one workload: W1 to W8")
+		return errors.New("name one workload: W1 to W9")
 	}
 	addresses := os.Getenv("PEER_FANFOLD")
 	if addresses == "" {
 		return errors.New("PEER_FANFOLD is not set: set it to the comma-separated API addresses of the nodes")
 	}
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: strings.Split(addresses, ",")})
+	config := sdk.ClientConfig{Addresses: strings.Split(addresses, ",")}
+	client, err := sdk.NewClient(config)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	p := &peer{client: client, recorder: newRecorder()}
+	p := &peer{config: config, client: client, recorder: newRecorder()}
 	ctx := context.Background()
 	ready, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -74,13 +76,13 @@ func run(args []string) error {
 
 // work starts the worker, and returns a function that stops it.
 func (p *peer) work(ctx context.Context) (stop func() error) {
-	return p.workOn(ctx, concurrency, p.recorder.tasks()...)
+	return workOn(ctx, p.client, concurrency, p.recorder.tasks()...)
 }
 
-// workOn is like work, with other slots and tasks.
-func (p *peer) workOn(ctx context.Context, slots int, tasks ...sdk.Registrable) (stop func() error) {
+// workOn is like work, with another client, slots and tasks.
+func workOn(ctx context.Context, client *sdk.Client, slots int, tasks ...sdk.Registrable) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
-	worker := sdk.NewWorker(p.client, sdk.WorkerConfig{
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{
 		Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second,
 	})
 	worker.Register(tasks...)

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,11 +21,47 @@ const (
 	steadyTaskTime  = 20 * time.Millisecond
 	steadyRetention = 20 * time.Second
 	steadySpan      = 30 * time.Second
+
+	fleetWorkers   = 125 // they have steadySlots in total
+	fleetRetention = 10 * time.Second
+	fleetSpan      = 15 * time.Second
 )
 
-// steady is W8. Clients submit single tasks as fast as they finish. The measurement starts when the
-// first job expires.
+// steadyLoad submits single tasks as fast as they finish. The measurement starts when the first job
+// expires.
+type steadyLoad struct {
+	clients   []*sdk.Client // each element has one submission in flight
+	workers   []*sdk.Client // each element has one worker
+	retention time.Duration
+	span      time.Duration
+}
+
+// steady is W8, in which all callers and one worker share a client.
 func steady(ctx context.Context, p *peer) (line, error) {
+	shared := []*sdk.Client{p.client}
+	load := steadyLoad{slices.Repeat(shared, steadyClients), shared, steadyRetention, steadySpan}
+	rate, err := load.run(ctx, p)
+	return line{"steady_per_s": rounded(rate), "slots": steadySlots}, err
+}
+
+// fleet is W9, in which each caller and each worker has a client, as separate processes do.
+func fleet(ctx context.Context, p *peer) (line, error) {
+	var all []*sdk.Client
+	for range steadyClients + fleetWorkers {
+		client, err := sdk.NewClient(p.config)
+		if err != nil {
+			return nil, err
+		}
+		defer client.Close()
+		all = append(all, client)
+	}
+	load := steadyLoad{all[:steadyClients], all[steadyClients:], fleetRetention, fleetSpan}
+	rate, err := load.run(ctx, p)
+	return line{"fleet_per_s": rounded(rate), "slots": steadySlots}, err
+}
+
+// run returns the jobs that succeed per second.
+func (s steadyLoad) run(ctx context.Context, p *peer) (float64, error) {
 	unfinished := make(chan struct{}, steadyBacklog)
 	task := sdk.NewTask("peer.steady", func(context.Context, Task) (OK, error) {
 		time.Sleep(steadyTaskTime)
@@ -34,10 +71,13 @@ func steady(ctx context.Context, p *peer) (line, error) {
 		}
 		return OK{true}, nil
 	})
-	stop := p.workOn(ctx, steadySlots, task)
+	var stops []func() error
+	for _, client := range s.workers {
+		stops = append(stops, workOn(ctx, client, steadySlots/len(s.workers), task))
+	}
 	measured := make(chan struct{})
 	var clients errgroup.Group
-	for range steadyClients {
+	for _, client := range s.clients {
 		clients.Go(func() error {
 			for {
 				select {
@@ -45,16 +85,21 @@ func steady(ctx context.Context, p *peer) (line, error) {
 					return nil
 				case unfinished <- struct{}{}:
 				}
-				if _, err := task.Submit(ctx, p.client, randomPayload(), sdk.Retain(steadyRetention)); err != nil {
+				if _, err := task.Submit(ctx, client, randomPayload(), sdk.Retain(s.retention)); err != nil {
 					return err
 				}
 			}
 		})
 	}
-	time.Sleep(steadyRetention)
-	rate, err := p.successRate(ctx, steadySpan)
+	time.Sleep(s.retention)
+	rate, err := p.successRate(ctx, s.span)
 	close(measured)
-	return line{"steady_per_s": rounded(rate), "slots": steadySlots}, errors.Join(err, clients.Wait(), stop())
+	err = errors.Join(err, clients.Wait())
+	var stopping errgroup.Group
+	for _, stop := range stops {
+		stopping.Go(stop)
+	}
+	return rate, errors.Join(err, stopping.Wait())
 }
 
 // successRate returns how many jobs succeed per second in the next span.

@@ -19,6 +19,7 @@ ONLY_FOR = {
     "W6": {"fanfold", "dbos", "restate"},
     "W7": {"fanfold", "bullmq", "sidekiq", "river", "temporal"},
     "W8": {"fanfold", "bullmq", "sidekiq", "river"},
+    "W9": {"fanfold", "asynq", "river"},
 }
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
@@ -31,7 +32,7 @@ def parser() -> argparse.ArgumentParser:
         "names",
         nargs="*",
         metavar="SYSTEM[:SETTING] | WORKLOAD",
-        help="default: all systems, and the workloads W1 to W8; Fanfold always runs",
+        help="default: all systems, and the workloads W1 to W9; Fanfold always runs",
     )
     p.add_argument("--runs", type=int, default=2, help="runs of each workload (default: 2)")
     p.add_argument("--out", type=Path, help="append every result to this JSON Lines file")

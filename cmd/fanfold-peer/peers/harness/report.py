@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .measure import Result
 
-WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6", "W7", "W8"]
+WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6", "W7", "W8", "W9"]
 
 
 class Column(NamedTuple):
@@ -31,7 +31,8 @@ COLUMNS = [
     Column("recorded steps/s", "W6", "recorded_steps_per_s", lambda r: r.get("failed") == 0),
     Column("recorded step, ms", "W6", "recorded_step_ms"),
     Column("sustained tasks/s", "W7", "sustained_per_s", lambda r: r["completed"] == r["n"]),
-    Column("steady state, jobs/s", "W8", "steady_per_s"),
+    Column("one shared client, jobs/s", "W8", "steady_per_s"),
+    Column("fleet, jobs/s", "W9", "fleet_per_s"),
     *(Column(f"{w} fsyncs", w, "fsyncs") for w in WORKLOADS),
 ]
 

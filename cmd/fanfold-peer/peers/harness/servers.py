@@ -98,7 +98,7 @@ def start_redis(servers: Servers, fsync: str) -> Env:
     return {"PEER_REDIS": f"127.0.0.1:{port}"}
 
 
-def start_postgres(servers: Servers, *databases: str) -> int:
+def start_postgres(servers: Servers, *databases: str, connections: int = 300) -> int:
     """Returns the port."""
     tools = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda p: float(p.parent.name))
     data, port = servers.dir / "postgres", free_port()
@@ -112,7 +112,7 @@ def start_postgres(servers: Servers, *databases: str) -> int:
         "--unix_socket_directories=",
         "--fsync=on",
         "--synchronous_commit=on",
-        "--max_connections=300",
+        f"--max_connections={connections}",
         "--shared_buffers=512MB",
         "--max_wal_size=4GB",
     ]

@@ -107,7 +107,8 @@ class Asynq(OnRedis):
         return "asynq " + go_version("asynq", "github.com/hibiken/asynq")
 
     def start(self, servers: Servers, setting: str, workload: str) -> Env:
-        tuning = {"ASYNQ_CHECK_MS": "5"} if setting == "tuned" else {}
+        interval = "100" if workload == "W9" else "5"  # W9 has 125 workers that poll
+        tuning = {"ASYNQ_CHECK_MS": interval} if setting == "tuned" else {}
         return super().start(servers, setting, workload) | tuning
 
 
@@ -152,9 +153,19 @@ class OnPostgres(System):
         return f"{self.name} {version}, PostgreSQL {debian_version('postgresql')}"
 
     def start(self, servers: Servers, setting: str, workload: str) -> Env:
-        port = start_postgres(servers, "bench")
+        port = start_postgres(servers, "bench", connections=800 if workload == "W9" else 300)
         env = {"PEER_PG": f"postgres://postgres@127.0.0.1:{port}/bench?sslmode=disable"}
-        return env | (self.tuning if setting == "tuned" else {})
+        return env | (self.tuning_for(workload) if setting == "tuned" else {})
+
+    def tuning_for(self, workload: str) -> Env:
+        return self.tuning
+
+
+class River(OnPostgres):
+    def tuning_for(self, workload: str) -> Env:
+        if workload == "W9":  # 125 workers that fetch every 5 ms would saturate PostgreSQL
+            return {"RIVER_COOLDOWN_MS": "20", "RIVER_POLL_ONLY": "1"}
+        return self.tuning
 
 
 class Temporal(System):
@@ -246,13 +257,14 @@ SYSTEMS: dict[str, System] = {
         Celery("celery", REDIS, REDIS_LOSSY),
         Asynq(
             "asynq",
-            REDIS | {"tuned": f"{REDIS['always']}; polls every 5 ms instead of every second"},
+            REDIS | {"tuned": f"{REDIS['always']}; polls every 5 ms (W9: 100 ms) instead of 1 s"},
             REDIS_LOSSY,
         ),
-        OnPostgres(
+        River(
             "river",
             "github.com/riverqueue/river",
-            "FetchCooldown 1 ms and FetchPollInterval 5 ms instead of 100 ms and 1 s",
+            "FetchCooldown 1 ms and FetchPollInterval 5 ms instead of 100 ms and 1 s"
+            " (W9: FetchCooldown 20 ms and PollOnly)",
             {"RIVER_COOLDOWN_MS": "1", "RIVER_POLL_MS": "5"},
         ),
         OnPostgres(

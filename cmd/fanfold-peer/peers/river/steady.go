@@ -1,8 +1,6 @@
 package main
 
 import (
-	"crypto/rand"
-	"encoding/base64"
 	"time"
 
 	"github.com/riverqueue/river"
@@ -39,9 +37,7 @@ func w8() b.M {
 func submitSteadily() {
 	for {
 		unfinished <- struct{}{}
-		var random [720]byte
-		rand.Read(random[:])
-		_, err := cl.Insert(ctx, Args{b.Task{Kind: "steady", Pad: base64.StdEncoding.EncodeToString(random[:])}}, nil)
+		_, err := cl.Insert(ctx, Args{b.RandomTask()}, nil)
 		b.Must(err)
 	}
 }

@@ -14,7 +14,8 @@
 //	results     500 awaited tasks that each return 100 kB, as a string and as a struct
 //	signals     a job that continues as new for each signal: 1,000 queued, then 3,000 live
 //	features    drains with limits, priorities, partitions and unique keys, against a plain one
-//	steady      single submissions of 1 KB and tasks of 20 ms, while jobs expire as fast as they arrive
+//	fleet       256 separate clients submit 1 KB, and 125 workers run tasks of 20 ms, while jobs expire
+//	steady      the same jobs from 256 goroutines that share one client, which batches their calls
 //	neighbours  latency in one namespace, alone and while another floods the cluster in 4 ways
 //	failover    500 tasks/s while the leader is stopped, killed and frozen, five times each
 //	backlog     drain rate and memory with 10,000 and with 1,000,000 queued tasks
@@ -134,7 +135,8 @@ var workloads = []workload{
 	{"results", results, true},
 	{"signals", signals, false},
 	{"features", features, true},
-	{Steady, steady, true},
+	{"fleet", steadyFleet, true},
+	{"steady", steady, true},
 	{"neighbours", neighbours, false},
 	{"failover", failover, false},
 	{"backlog", backlog, false},
@@ -162,7 +164,7 @@ func Workloads() []string {
 
 // All returns the workloads that "all" selects. It omits those that take up to minutes.
 func All() []string {
-	long := []string{Steady, "neighbours", "failover", "backlog"}
+	long := []string{"fleet", "steady", "neighbours", "failover", "backlog"}
 	return slices.DeleteFunc(Workloads(), func(name string) bool { return slices.Contains(long, name) })
 }
 
@@ -221,7 +223,7 @@ func warmMachine(ctx context.Context, config Config, w workload) (m *machine, re
 		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
 	remove = func() error { return errors.Join(m.stop(), os.RemoveAll(dir)) }
-	if w.repeats && w.name != Steady { // which has its own
+	if w.repeats && !IsSteady(w.name) { // which has its own
 		m.Span = warmUp(config.Span)
 		if _, err := m.run(ctx, w); err != nil {
 			return nil, nil, errors.Join(err, remove())

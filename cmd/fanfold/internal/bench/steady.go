@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,17 +15,19 @@ import (
 	"github.com/fanfold/fanfold/sdk/durable"
 )
 
-// The other workloads end before a job expires. This one has the shape of a cluster's second day,
+// The other workloads end before a job expires. These have the shape of a cluster's second day,
 // when one job is deleted for each that arrives.
 
-// Steady is the name of the workload whose jobs expire. Config.Span is their retention.
-const Steady = "steady"
+// IsSteady reports whether the jobs of a workload expire. Config.Span is then their retention, and
+// Config.Payload and Config.Clients do not apply.
+func IsSteady(workload string) bool { return workload == "fleet" || workload == "steady" }
 
 const (
 	steadyPayload  = 1024
 	steadyTaskTime = 20 * time.Millisecond
 	steadyClients  = 256
 	steadySlots    = 1000
+	fleetWorkers   = 125 // they have steadySlots in total
 	// steadyBacklog limits the unfinished jobs, so that the clients cannot outrun the worker.
 	steadyBacklog = 1500
 	functionRate  = 1000 // per second
@@ -39,6 +42,45 @@ type steadyLoad struct {
 	delays []time.Duration // from the submission of each function to its step
 }
 
+// steadyFleet gives each client and each worker a connection of its own, as separate processes have.
+func steadyFleet(ctx context.Context, m *machine) (values []Value, err error) {
+	s := &steadyLoad{machine: m, unfinished: make(chan struct{}, steadyBacklog)}
+	task := sdk.NewTask("bench.steady", s.runTask)
+	workers, err := m.fleet(ctx, fleetConfig{
+		workers: fleetWorkers, ownClient: true, tasks: []sdk.Registrable{task},
+		worker: func(int) sdk.WorkerConfig {
+			return sdk.WorkerConfig{Queues: map[string]int{"default": steadySlots / fleetWorkers}}
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, workers.end()) }()
+	clients := make([]*sdk.Client, steadyClients)
+	for i := range clients {
+		if clients[i], err = m.newClient(""); err != nil {
+			return nil, err
+		}
+		defer clients[i].Close()
+	}
+	if values, err = s.measureTasks(ctx, task, clients); err != nil {
+		return nil, err
+	}
+	if err := m.waitUntil(ctx, workers, func() (bool, error) { return len(s.unfinished) == 0, nil }); err != nil {
+		return nil, err
+	}
+	return values, s.awaitExpiry(ctx)
+}
+
+// awaitExpiry keeps the jobs of a comparison from expiring in another cluster's turn.
+func (s *steadyLoad) awaitExpiry(ctx context.Context) error {
+	if s.Against == "" {
+		return nil
+	}
+	return sleep(ctx, s.Span)
+}
+
+// steady submits and works through one client.
 func steady(ctx context.Context, m *machine) ([]Value, error) {
 	s := &steadyLoad{machine: m, unfinished: make(chan struct{}, steadyBacklog)}
 	task := sdk.NewTask("bench.steady", s.runTask)
@@ -52,9 +94,9 @@ func steady(ctx context.Context, m *machine) ([]Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	values, err := s.measureTasks(ctx, task)
-	if err == nil && m.Against != "" { // or the jobs would expire in another cluster's turn
-		err = sleep(ctx, m.Span)
+	values, err := s.measureTasks(ctx, task, slices.Repeat([]*sdk.Client{m.client}, steadyClients))
+	if err == nil {
+		err = s.awaitExpiry(ctx)
 	}
 	return append(values,
 		Value{"1,000 expiring functions/s, until the handler p50", quantile(delays, 0.5), "ms"},
@@ -137,15 +179,17 @@ func (s *steadyLoad) measureFunctions(
 }
 
 // measureTasks submits tasks as fast as they finish: for one span until the first expires, and for
-// another that is measured.
-func (s *steadyLoad) measureTasks(ctx context.Context, task *sdk.Task[Item, Done]) (values []Value, err error) {
+// another that is measured. Each element of clients has one submission in flight.
+func (s *steadyLoad) measureTasks(
+	ctx context.Context, task *sdk.Task[Item, Done], clients []*sdk.Client,
+) (values []Value, err error) {
 	group, inner := errgroup.WithContext(ctx)
 	admitting, stop := context.WithCancel(inner)
 	defer stop()
-	for range steadyClients {
+	for _, client := range clients {
 		group.Go(func() error {
 			for admitting.Err() == nil && s.admit(admitting) == nil {
-				if _, err := task.Submit(inner, s.client, randomItem(steadyPayload), sdk.Retain(s.Span)); err != nil {
+				if _, err := task.Submit(inner, client, randomItem(steadyPayload), sdk.Retain(s.Span)); err != nil {
 					return err
 				}
 			}

@@ -38,22 +38,25 @@ func benchCmd(a *cli.App) *cobra.Command {
 		Short: "Benchmark a temporary cluster on this machine",
 		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
 the nodes. The client and the worker run in this process, so server CPU time covers only the
-nodes. "all" runs every workload except steady, neighbours, failover and backlog.
+nodes. "all" runs every workload except fleet, steady, neighbours, failover and backlog.
 
-steady is closest to production: single submissions of 1 KB, tasks of 20 ms, and jobs that expire
-as fast as they arrive. --span is their retention, and it ignores --payload and --clients. With
---against, it keeps the default span and has 6 rounds.
+fleet is closest to production: 256 clients submit single jobs of 1 KB, and 125 workers with 8 slots
+run tasks of 20 ms. Each has its own connection, and jobs expire as fast as they arrive. steady has
+the same jobs, but its 256 goroutines share one client, which batches their calls. In both, --span
+is the retention and the measured time, and --payload and --clients are ignored. With --against,
+they keep the default span and have 6 rounds.
 
 --against compares this binary's nodes with those of another, using one client. They take turns
 until each speedup but a p99's is known to within 3% at 95% confidence, or for --rounds, which
 takes minutes. As a control, the other binary is also compared with itself.`,
-		Example: cli.Examples("fanfold bench submit drain --nodes 3", "fanfold bench drain chain --against ./fanfold-0.3"),
-		Args:    cobra.ArbitraryArgs,
+		Example: cli.Examples("fanfold bench fleet --nodes 3", "fanfold bench submit drain",
+			"fanfold bench drain chain --against ./fanfold-0.3"),
+		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = bench.All()
 				if config.Against != "" {
-					args = slices.DeleteFunc(bench.Comparable(), func(name string) bool { return name == bench.Steady })
+					args = slices.DeleteFunc(bench.Comparable(), bench.IsSteady)
 				}
 			}
 			for _, name := range args {
@@ -74,7 +77,7 @@ takes minutes. As a control, the other binary is also compared with itself.`,
 				if _, err := exec.LookPath(config.Against); err != nil {
 					return exit.Usagef("--against: %v", err)
 				}
-				longTurns := slices.Contains(args, bench.Steady)
+				longTurns := slices.ContainsFunc(args, bench.IsSteady)
 				if !longTurns && !cmd.Flags().Changed("span") {
 					config.Span = comparisonSpan
 				}
@@ -121,8 +124,12 @@ takes minutes. As a control, the other binary is also compared with itself.`,
 }
 
 func benchTable(rows *output.Rows, report *bench.Report) {
-	rows.Add(fmt.Sprintf("%d node(s), %d CPUs, %s, fsync %.2f ms, payload %d B, %d clients",
-		report.Nodes, report.CPUs, report.System, report.Fsync, report.Payload, report.Clients))
+	conditions := fmt.Sprintf("%d node(s), %d CPUs, %s, fsync %.2f ms",
+		report.Nodes, report.CPUs, report.System, report.Fsync)
+	if slices.ContainsFunc(report.Results, func(r bench.Result) bool { return r.Workload != "fleet" }) {
+		conditions += fmt.Sprintf(", payload %d B, %d clients", report.Payload, report.Clients)
+	}
+	rows.Add(conditions)
 	if report.Against != "" {
 		comparisonTable(rows, report)
 		return
