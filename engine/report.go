@@ -49,7 +49,8 @@ func (s *Stream) Answer(a Acks) {
 	s.signal()
 }
 
-// reserveAcks waits until the worker may have n more unacknowledged reports.
+// reserveAcks waits until the worker may have n more unacknowledged reports. The request of a polling
+// worker never waits, because its acknowledgments are taken only after all of it has been queued.
 func (s *Stream) reserveAcks(ctx context.Context, n int) error {
 	limit := max(minUnacked, 4*s.session.Load().slots)
 	for {
@@ -58,7 +59,7 @@ func (s *Stream) reserveAcks(ctx context.Context, n int) error {
 			s.mu.Unlock()
 			return s.ended
 		}
-		if s.unacked == 0 || s.unacked+n <= limit {
+		if s.sendOnly || s.unacked == 0 || s.unacked+n <= limit {
 			s.unacked += n
 			s.mu.Unlock()
 			return nil

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
@@ -150,5 +152,23 @@ func TestPolling_ReadsNoMoreKeysWithAThousandQueues(t *testing.T) {
 				t.Errorf("limited token %v: %s reads %d keys", limitedToken, request, keys)
 			}
 		}
+	}
+}
+
+// The answers to one part of a request must not fill the outbox and block the next part.
+func TestSendWork_AnswersMoreReportsThanAStreamMayHavePending(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	w.submit(w.client, "1")
+	p := &countedPoller{w: w, client: w.client, hello: testHello(1), keys: map[string]uint64{}}
+	work := result(p.poll("the first poll", 1, 0).Assignments[0], "1")
+	for range 2000 {
+		work.Reports = append(work.Reports, &apiv1.Report{Fence: &apiv1.Fence{Index: 1}}) // malformed
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	res, err := w.client.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: p.hello.Session, Work: work}))
+	if err != nil || len(res.Msg.Acks) != len(work.Reports) {
+		t.Fatalf("%v", err)
 	}
 }
