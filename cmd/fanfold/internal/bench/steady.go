@@ -63,6 +63,9 @@ func steadyFleet(ctx context.Context, m *machine) (values []Value, err error) {
 		}
 		defer clients[i].Close()
 	}
+	if err := s.connect(ctx, task, clients); err != nil {
+		return nil, err
+	}
 	if values, err = s.measureTasks(ctx, task, clients); err != nil {
 		return nil, err
 	}
@@ -70,6 +73,19 @@ func steadyFleet(ctx context.Context, m *machine) (values []Value, err error) {
 		return nil, err
 	}
 	return values, s.awaitExpiry(ctx)
+}
+
+// connect submits a job through each client. Behind a proxy, a client needs seconds to find its route.
+func (s *steadyLoad) connect(ctx context.Context, task *sdk.Task[Item, Done], clients []*sdk.Client) error {
+	var group errgroup.Group
+	for _, client := range clients {
+		s.unfinished <- struct{}{}
+		group.Go(func() error {
+			_, err := task.Submit(ctx, client, randomItem(steadyPayload), sdk.Retain(s.Span))
+			return err
+		})
+	}
+	return group.Wait()
 }
 
 // awaitExpiry keeps the jobs of a comparison from expiring in another cluster's turn.
