@@ -17,7 +17,12 @@ const (
 	CredentialsAdvice = "check the AWS credentials and settings"
 	// UnverifiedCopy marks an input that a worker could accept if the job had its hash.
 	UnverifiedCopy = "a copy with another modification time"
+	// TakenOver marks an export that has lost its turn to another one.
+	TakenOver = "a later export has taken over this job's directories"
 )
+
+// StoreWait is the message that is logged while requests wait for a bucket.
+const StoreWait = "waiting for a bucket that is busy or unavailable"
 
 // SourceExample is the example that a worker announces for a workflow whose input is a data.Source.
 const SourceExample = `{"inputs":[{"pattern":"/path/to/files/*"}]}`

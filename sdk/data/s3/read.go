@@ -24,6 +24,7 @@ func (s *store) ReadIfMatch(ctx context.Context, name, etag string, from, n int6
 		return http.NoBody, nil
 	}
 	r := &reader{ctx: ctx, store: s, key: s.prefix + name, etag: etag, at: from, end: from + n}
+	r.breaks = retries{store: s}
 	if n < 0 {
 		r.end = -1
 	}
@@ -40,9 +41,11 @@ type reader struct {
 	key, etag string
 	at, end   int64 // end is -1 while the object's size is not known
 	body      io.ReadCloser
-	// breaks counts the stream failures since data was last read.
-	breaks int
-	err    error
+	// resumed is set if the stream has broken since data was last read, and breaks has its further
+	// failures.
+	resumed bool
+	breaks  retries
+	err     error
 }
 
 func (r *reader) open() error {
@@ -104,24 +107,32 @@ func (r *reader) Read(b []byte) (int, error) {
 		switch {
 		// If there was also an error, the next Read returns it again.
 		case n > 0:
-			r.breaks = 0
+			r.resumed = false
+			r.breaks = retries{store: r.store}
 			return n, nil
 		case err == nil:
 		case r.ctx.Err() != nil:
 			r.err = context.Cause(r.ctx)
 		case err == io.EOF && r.end < 0:
 			r.err = io.EOF
-		case r.breaks >= r.store.session.client.Load().attempts:
-			// Do not wrap err, so that callers do not mistake io.ErrUnexpectedEOF for a truncated
-			// object.
-			r.err = r.describe(&requestError{err: fmt.Errorf("the download was interrupted repeatedly: %v", err), temporary: true})
 		default:
-			r.breaks++
-			_ = r.body.Close()
-			r.err = r.open()
+			r.err = r.resume(err)
 		}
 	}
 	return 0, r.err
+}
+
+// resume opens the stream again after it has broken. The first break since data was read needs no
+// pause, because a server may just have closed a connection that the consumer has left idle.
+func (r *reader) resume(cause error) error {
+	_ = r.body.Close()
+	// Do not wrap cause, so that callers do not mistake io.ErrUnexpectedEOF for a truncated object.
+	failed := &requestError{err: fmt.Errorf("the download was interrupted repeatedly: %v", cause), temporary: true}
+	if r.resumed && !r.breaks.pause(r.ctx, failed) {
+		return r.describe(failed)
+	}
+	r.resumed = true
+	return r.open()
 }
 
 func (r *reader) Close() error { return r.body.Close() }

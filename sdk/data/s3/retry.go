@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"time"
@@ -18,13 +17,11 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data"
+	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-const (
-	maxPause = 20 * time.Second
-	// credentialsTimeout limits the wait for a credential provider.
-	credentialsTimeout = time.Minute
-)
+// credentialsTimeout limits the wait for a credential provider.
+const credentialsTimeout = time.Minute
 
 type option = func(*s3.Options)
 
@@ -36,6 +33,9 @@ type requestError struct {
 	region    string // of the bucket, if the response names it
 	denied    bool
 	temporary bool
+	// needsAction is set if somebody has to fix the cause: this machine's credentials or clock, or a
+	// full store. The request then does not wait for minutes.
+	needsAction bool
 }
 
 func (e *requestError) Error() string { return e.err.Error() }
@@ -43,6 +43,11 @@ func (e *requestError) Unwrap() error { return errors.Unwrap(e.err) }
 
 // Temporary reports whether the same request may succeed later.
 func (e *requestError) Temporary() bool { return e.temporary }
+
+// throttled reports whether the store has asked for fewer requests.
+func (e *requestError) throttled() bool {
+	return e.status == http.StatusServiceUnavailable || e.status == http.StatusTooManyRequests
+}
 
 // Archived reports whether the object is in a storage class that cannot be read directly.
 func (e *requestError) Archived() bool { return e.code == "InvalidObjectState" }
@@ -62,6 +67,9 @@ func (e *requestError) Is(target error) bool {
 }
 
 func classify(err error) *requestError {
+	if e, ok := errors.AsType[*requestError](err); ok {
+		return e
+	}
 	e := &requestError{err: err, temporary: !errors.Is(err, errNotS3) && !errors.As(err, new(smithy.InvalidParamsError))}
 	response, ok := errors.AsType[*smithyhttp.ResponseError](err)
 	if !ok || response.Response == nil || response.HTTPStatusCode() < 300 {
@@ -89,6 +97,7 @@ func classify(err error) *requestError {
 	case "InvalidToken":
 		e.denied = true
 	}
+	e.needsAction = e.denied || e.code == "RequestTimeTooSkewed" || e.status == http.StatusInsufficientStorage
 	return e
 }
 
@@ -108,31 +117,80 @@ func (c *client) authenticate(ctx context.Context) *requestError {
 	failed := classify(err)
 	_, network := errors.AsType[net.Error](err)
 	if c.retrieved.Load() || failed.status != 0 && failed.temporary || network && !c.fallback {
-		return &requestError{err: fmt.Errorf("get AWS credentials: %v", err), temporary: true}
+		return &requestError{err: fmt.Errorf("get AWS credentials: %v", err), temporary: true, needsAction: true}
 	}
 	return &requestError{denied: true, err: fmt.Errorf("no AWS credentials: set AWS_ACCESS_KEY_ID and "+
 		"AWS_SECRET_ACCESS_KEY or AWS_PROFILE, attach a role, or set AWS_NO_SIGN_REQUEST=true for a public bucket: %v", err)}
 }
 
-// do makes a request until it succeeds or the attempts are used up. The SDK's own retries would not
+// errOutdated is the error of a change that its task may no longer make.
+var errOutdated = errors.New("the task has finished elsewhere, or was canceled, while this request was waiting")
+
+// recheck fails if a change has been delayed since began, and is no longer allowed.
+func recheck(ctx context.Context, began time.Time) *requestError {
+	if began.IsZero() || time.Since(began) < quietWait {
+		return nil
+	}
+	allowed, err := blobs.MayStillChange(ctx)
+	if err != nil {
+		return &requestError{err: fmt.Errorf("ask the cluster whether the task still runs: %v", err), temporary: true}
+	} else if !allowed {
+		return &requestError{err: errOutdated}
+	}
+	return nil
+}
+
+// send makes one attempt at a request. changeBegan is zero for a request that only reads.
+func (s *store) send(
+	ctx context.Context, c *client, region string, changeBegan time.Time, request func(*s3.Client, option) error,
+) *requestError {
+	if failed := c.authenticate(ctx); failed != nil {
+		return failed
+	}
+	var pause time.Duration
+	if s.waits() {
+		leave, err := s.traffic.gate.enter(ctx)
+		if err != nil {
+			return classify(err)
+		}
+		defer func() { leave(pause) }()
+	}
+	if failed := recheck(ctx, changeBegan); failed != nil {
+		return failed
+	}
+	err := request(c.api, func(o *s3.Options) {
+		o.Region = region
+		o.HTTPClient = guard{c.http, s.stall, &s.session.reached}
+	})
+	if err == nil {
+		return nil
+	}
+	failed := classify(err)
+	if failed.throttled() {
+		pause = s.pause
+	}
+	return failed
+}
+
+// do makes a request until it succeeds or gives up; see retries. The SDK's own retries would not
 // cover a truncated response, the wrong region or rotated keys.
 func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Client, option) error) error {
-	pause, redirected, reloaded := s.pause, false, false
-	for attempt := 1; ; {
+	retry := retries{store: s}
+	var redirected, reloaded bool
+	var changeBegan time.Time
+	if verb == "write" || verb == "remove" {
+		changeBegan = time.Now()
+	}
+	for {
 		c := s.session.client.Load()
 		region := c.region
 		if learned, ok := s.session.regions.Load(s.bucket); ok {
 			region = learned.(string)
 		}
-		failed := c.authenticate(ctx)
-		if failed == nil {
-			err := request(c.api, func(o *s3.Options) { o.Region, o.HTTPClient = region, guard{c.http, s.stall} })
-			if err == nil {
-				return nil
-			}
-			failed = classify(err)
-		}
+		failed := s.send(ctx, c, region, changeBegan, request)
 		switch {
+		case failed == nil:
+			return nil
 		case ctx.Err() != nil:
 			return fmt.Errorf("%s s3://%s/%s: %w", verb, s.bucket, key, context.Cause(ctx))
 		case failed.region != "" && failed.region != region && failed.status <= http.StatusBadRequest && !redirected:
@@ -140,12 +198,7 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 			redirected = true
 		case failed.denied && !reloaded && s.session.reload(ctx, c):
 			reloaded = true
-		case failed.temporary && attempt < c.attempts:
-			select {
-			case <-ctx.Done():
-			case <-time.After(pause/2 + rand.N(pause)):
-			}
-			attempt, pause = attempt+1, min(2*pause, maxPause)
+		case failed.temporary && retry.pause(ctx, failed):
 		default:
 			err := fmt.Errorf("%s s3://%s/%s: %w", verb, s.bucket, key, failed)
 			if failed.denied && !failed.Archived() { // another worker's credentials may be right

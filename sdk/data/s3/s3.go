@@ -10,8 +10,11 @@
 //	AWS_REGION                                 the first region to try; default us-east-1
 //	AWS_ENDPOINT_URL_S3, or AWS_ENDPOINT_URL   a compatible server, such as http://127.0.0.1:9000
 //	AWS_NO_SIGN_REQUEST=true                   anonymous access
-//	AWS_MAX_ATTEMPTS                           attempts per request; default 6
+//	AWS_MAX_ATTEMPTS                           attempts per request, in place of the wait below
 //	FANFOLD_S3_PART_MIB                        the size of an upload's first 5,000 parts; default 8
+//
+// If a bucket throttles or is unavailable, a request waits for up to five minutes, or until its
+// context ends, and logs that. An endpoint that this process has never reached gets six attempts.
 //
 // Errors that no retry can fix, such as a missing bucket, are sdk.Permanent. Wrong credentials are
 // not, because another worker may have the right ones.
@@ -50,9 +53,11 @@ func init() {
 // store is the part of a bucket below a prefix.
 type store struct {
 	session *session
+	traffic *traffic
 	bucket  string
 	prefix  string
-	pause   time.Duration // before the second attempt; doubled for each further one
+	pause   time.Duration // before the second attempt; later pauses are multiples
+	maxWait time.Duration // how long a failing request is repeated; 0 after FailFast
 	stall   time.Duration // how long a transfer may make no progress
 
 	partSize int64
@@ -78,7 +83,10 @@ func open(address string) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	return &store{session: session, bucket: bucket, prefix: prefix, pause: 200 * time.Millisecond, stall: time.Minute, partSize: size}, nil
+	return &store{
+		session: session, traffic: session.trafficOf(bucket), bucket: bucket, prefix: prefix,
+		pause: firstPause, maxWait: maxWait, stall: time.Minute, partSize: size,
+	}, nil
 }
 
 func (s *store) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
@@ -214,17 +222,33 @@ func (s *store) removeMany(ctx context.Context, objects []types.ObjectIdentifier
 	var failed []types.Error
 	err := s.do(ctx, "remove", *objects[0].Key, func(c *s3.Client, options option) error {
 		out, err := c.DeleteObjects(ctx, in, options, s3.WithAPIOptions(addContentMD5))
-		if err == nil {
-			failed = out.Errors
+		if err != nil {
+			return err
 		}
-		return err
+		failed = out.Errors
+		return temporaryAmong(failed)
 	})
+	if err != nil {
+		return err
+	}
 	for _, e := range failed {
 		if code := aws.ToString(e.Code); code != "NoSuchKey" {
 			return fmt.Errorf("remove s3://%s/%s: %s: %s", s.bucket, aws.ToString(e.Key), code, aws.ToString(e.Message))
 		}
 	}
-	return err
+	return nil
+}
+
+// temporaryAmong returns an error if a batch should be repeated for the sake of one of its keys. A
+// store that throttles a batch answers with the status 200, and lists the keys that it has left.
+func temporaryAmong(failed []types.Error) error {
+	for _, e := range failed {
+		code := aws.ToString(e.Code)
+		if code == "SlowDown" || code == "ServiceUnavailable" || code == "InternalError" {
+			return &requestError{err: fmt.Errorf("%s: %.500s", code, aws.ToString(e.Message)), temporary: true}
+		}
+	}
+	return nil
 }
 
 // addContentMD5 adds the Content-MD5 header that S3-compatible servers require. The AWS SDK sends

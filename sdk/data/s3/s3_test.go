@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func serve(t *testing.T, f *fake) *store {
 }
 
 // connect points the environment at an endpoint, and returns a store there.
-func connect(t *testing.T, endpoint string) *store {
+func connect(t testing.TB, endpoint string) *store {
 	t.Helper()
 	t.Setenv("AWS_ENDPOINT_URL", endpoint)
 	t.Setenv("AWS_ACCESS_KEY_ID", "me")

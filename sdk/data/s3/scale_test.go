@@ -34,11 +34,16 @@ var allToAll = data.Group("all-to-all", func(_ context.Context, line string, emi
 	return nil
 }).Partitions(256)
 
-// The store is a directory, because a local server needs too long for a million requests.
 func TestTerabyteShape(t *testing.T) {
 	if _, err := os.Stat("/proc/self/status"); err != nil || os.Getenv("FANFOLD_TEST_NIGHTLY") == "" {
 		t.Skip("this test needs Linux and FANFOLD_TEST_NIGHTLY=1")
 	}
+	t.Run("all partitions", checkAllPartitions)
+	t.Run("busy store", checkBusyStore)
+}
+
+// The store is a directory, because a local server needs too long for a million requests.
+func checkAllPartitions(t *testing.T) {
 	client, newWorker := startNode(t, t.TempDir())
 	worker := newWorker()
 	worker.Env = append(worker.Env, "GOMEMLIMIT=230MiB")

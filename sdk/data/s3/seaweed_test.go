@@ -70,7 +70,7 @@ func runWorker() {
 	log.Fatal(worker.Run(context.Background()))
 }
 
-func start(t *testing.T, cmd *exec.Cmd) {
+func start(t testing.TB, cmd *exec.Cmd) {
 	t.Helper()
 	must(t, cmd.Start())
 	t.Cleanup(func() {
@@ -79,7 +79,7 @@ func start(t *testing.T, cmd *exec.Cmd) {
 	})
 }
 
-func freePorts(t *testing.T, n int) (ports []string) {
+func freePorts(t testing.TB, n int) (ports []string) {
 	addresses, err := child.Ports(n)
 	must(t, err)
 	for _, address := range addresses {
@@ -133,7 +133,7 @@ func startSeaweed(t *testing.T) *store {
 }
 
 // awaitListener waits for a process to start. A new client gives up sooner than a busy machine needs.
-func awaitListener(t *testing.T, address string) {
+func awaitListener(t testing.TB, address string) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {
@@ -147,7 +147,7 @@ func awaitListener(t *testing.T, address string) {
 }
 
 // startNode starts a node's process, and returns a client and a source of workers' commands.
-func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
+func startNode(t testing.TB, store string) (*sdk.Client, func() *exec.Cmd) {
 	fanfold, err := exec.LookPath("fanfold")
 	if err != nil {
 		t.Skip("this test needs the fanfold command")

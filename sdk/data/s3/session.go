@@ -34,10 +34,23 @@ const (
 type session struct {
 	environment []string
 	regions     sync.Map // bucket → region, learned from redirects
+	traffic     sync.Map // bucket → *traffic
 	client      atomic.Pointer[client]
+	reached     atomic.Bool // the endpoint has answered a request
 
 	mu       sync.Mutex // guards reloaded and serializes reloads
 	reloaded time.Time
+}
+
+// traffic is what all requests to one bucket share.
+type traffic struct {
+	gate gate
+	log  waitLog
+}
+
+func (s *session) trafficOf(bucket string) *traffic {
+	shared, _ := s.traffic.LoadOrStore(bucket, new(traffic))
+	return shared.(*traffic)
 }
 
 // client is one loaded version of the AWS configuration, with its API client.
@@ -47,6 +60,8 @@ type client struct {
 	region      string
 	attempts    int
 	credentials aws.CredentialsProvider // nil for anonymous access
+	// explicitAttempts is set if the user has chosen attempts, which is then the only limit.
+	explicitAttempts bool
 	// fallback is set if nothing is configured, so that only an instance role is left to try.
 	fallback  bool
 	retrieved atomic.Bool
@@ -93,6 +108,7 @@ func loadClient() (*client, error) {
 		attempts: max(1, cmp.Or(cfg.RetryMaxAttempts, defaultAttempts)),
 		fallback: aws.IsCredentialsProvider(cfg.Credentials, (*ec2rolecreds.Provider)(nil)),
 	}
+	c.explicitAttempts = cfg.RetryMaxAttempts != 0
 	c.api = s3.NewFromConfig(cfg, func(o *s3.Options) {
 		o.UsePathStyle = o.BaseEndpoint != nil
 		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0 // see store.do

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -54,8 +55,9 @@ func omitExtras(stack *middleware.Stack) error {
 // guard is an HTTP client that cancels a request that makes no progress, and rejects a response
 // that is a web page, such as a proxy's sign-in page.
 type guard struct {
-	client aws.HTTPClient
-	stall  time.Duration
+	client  aws.HTTPClient
+	stall   time.Duration
+	reached *atomic.Bool // set at any response
 }
 
 func (g guard) Do(request *http.Request) (*http.Response, error) {
@@ -75,6 +77,7 @@ func (g guard) Do(request *http.Request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
+	g.reached.Store(true)
 	response.Body = download{response.Body, ctx, cancel, watchdog, g.stall}
 	if err := checkResponse(request, response); err != nil {
 		_ = response.Body.Close()

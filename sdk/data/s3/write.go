@@ -132,6 +132,19 @@ func (w *writer) sendPart() error {
 	})
 }
 
+// Upload sends the rest of the content as the last part, so that Commit is one small request.
+func (w *writer) Upload() error {
+	if w.err != nil || len(w.buf) == 0 {
+		return w.err
+	}
+	w.err = w.sendPart()
+	// The server may allow no multipart uploads, and Commit can do without one.
+	if failed, ok := errors.AsType[*requestError](w.err); ok && !failed.temporary && w.upload == nil {
+		w.err = nil
+	}
+	return w.err
+}
+
 // Commit ignores its argument: an object that S3 has acknowledged is durable.
 func (w *writer) Commit(bool) error {
 	if w.err == nil && w.upload != nil && len(w.buf) > 0 {
@@ -194,7 +207,9 @@ func (w *writer) Abort() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), 10*time.Second)
 	defer cancel()
 	// If this fails, the bucket's lifecycle rule aborts the upload later.
-	_ = w.store.do(ctx, "abort", w.key, func(c *s3.Client, options option) error {
+	hasty := *w.store
+	hasty.FailFast()
+	_ = hasty.do(ctx, "abort", w.key, func(c *s3.Client, options option) error {
 		_, err := c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload}, options)
 		return err
 	})

@@ -61,7 +61,7 @@ func Open(address string) (repo *Repository, name string, err error) {
 		}
 		cut := strings.LastIndex(rest, "/") + 1
 		repo.bucket = scheme + "://" + rest[:cut]
-		repo.store, err = data.Open(repo.bucket)
+		repo.store, err = OpenStore(repo.bucket)
 		return repo, rest[cut:], exit.With(exit.Usage, "", err)
 	}
 	repo.Dir, name = filepath.Dir(address), filepath.Base(address)
@@ -74,6 +74,19 @@ func Open(address string) (repo *Repository, name string, err error) {
 	repo.volume = &volume{dir: repo.Dir}
 	repo.store = privateDir{store, repo.volume}
 	return repo, name, err
+}
+
+// failFaster is a store whose requests by default wait for minutes if it is unavailable.
+type failFaster interface{ FailFast() }
+
+// OpenStore opens a store for a backup or a restore. Its requests give up within seconds, so that
+// an outage is reported at once. A continuous backup then tries again by itself.
+func OpenStore(address string) (data.Store, error) {
+	store, err := data.Open(address)
+	if bucket, ok := store.(failFaster); ok && err == nil {
+		bucket.FailFast()
+	}
+	return store, err
 }
 
 // MakeDir creates the directory of a local repository if it is missing. Only a backup that is

@@ -173,7 +173,7 @@ func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Rep
 	v.Key = key
 	v.Note = log.New(a.Err, "", 0).Printf
 	if files != "" {
-		v.Files, err = data.Open(files)
+		v.Files, err = backupstore.OpenStore(files)
 	}
 	return v, name, exit.With(exit.Usage, "", err)
 }

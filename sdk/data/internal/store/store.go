@@ -38,6 +38,12 @@ type Writer interface {
 	Abort()
 }
 
+// Uploader is a Writer that can do the slow part of Commit in advance.
+type Uploader interface {
+	// Upload stores the content, which stays invisible. Only Commit or Abort may follow.
+	Upload() error
+}
+
 // Entry is a file in a listing.
 type Entry struct {
 	Name    string
