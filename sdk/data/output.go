@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
@@ -118,6 +119,7 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 }
 
 func (r *Reduction[In, K, V, Out]) exported(name string, o *output) *sdk.Workflow[Route[In], []File] {
+	o.copySlow = hasCopySlow(r.Graph())
 	return sdk.NewWorkflow(name, func(in sdk.Ref[Route[In]]) sdk.Ref[[]File] {
 		folder := sdk.Pick(in, func(r *Route[In]) *string { return &r.To })
 		table := sdk.Then(sdk.Pick(in, func(r *Route[In]) *Source[In] { return &r.From }), r.Workflow)
@@ -135,26 +137,54 @@ func (r *Reduction[In, K, V, Out]) exported(name string, o *output) *sdk.Workflo
 // The first two steps use the tasks of the next two, since it has no others.
 //
 //go:noinline
-func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[string]) sdk.Ref[[]File] {
+func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[string],
+	fields ...sdk.Field[exportInput],
+) sdk.Ref[[]File] {
 	if o.directories != nil {
-		return o.addDirectorySteps(name, table, folder)
+		return o.addDirectorySteps(name, table, folder, fields...)
 	}
-	what := sdk.Into(table, func(in *exportInput) *Stored { return &in.Table })
-	where := sdk.Into(folder, func(in *exportInput) *string { return &in.Folder })
+	inputWith := o.inputs(table, folder, fields)
 	begin := sdk.NewTask(name+".begin", func(ctx context.Context, in exportInput) ([]partition, error) {
+		ctx = claim.WhileActive(ctx)
 		if in.Prepare {
 			return o.prepare(ctx, in)
 		}
 		return o.begin(notice.Keep(ctx), in)
 	})
-	write := sdk.NewTask(name+".write", o.writeNoticing)
+	write := sdk.NewTask(name+".write", func(ctx context.Context, p partition) (noticedFile, error) {
+		return o.writeNoticing(claim.WhileActive(ctx), p)
+	})
 	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
-	parts := sdk.Then(sdk.Join(what, where, prepare), begin, sdk.StepName("prepare"))
+	parts := sdk.Then(inputWith(prepare), begin, sdk.StepName("prepare"))
 	files := recast[[]File](sdk.Each(parts, write, sdk.StepName("stage")))
 	staged := sdk.Into(files, func(in *exportInput) *[]File { return &in.Staged })
-	parts = sdk.Then(sdk.Join(what, where, staged), begin, sdk.StepName("begin"))
+	parts = sdk.Then(inputWith(staged), begin, sdk.StepName("begin"))
 	files = recast[[]File](sdk.Each(parts, write, sdk.StepName("write")))
 	return addEnd(name, recast[[]dividedPartition](parts), files, folder, o.end)
+}
+
+// inputs returns a function that builds the input of "prepare" or "begin" from what both have in
+// common and one field of its own.
+func (o *output) inputs(
+	table sdk.Ref[Stored], folder sdk.Ref[string], fields []sdk.Field[exportInput],
+) func(own sdk.Field[exportInput]) sdk.Ref[exportInput] {
+	what := sdk.Into(table, func(in *exportInput) *Stored { return &in.Table })
+	where := sdk.Into(folder, func(in *exportInput) *string { return &in.Folder })
+	if o.copySlow {
+		fields = append(fields, sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.CopySlow }))
+	}
+	return func(own sdk.Field[exportInput]) sdk.Ref[exportInput] {
+		return sdk.Join(append([]sdk.Field[exportInput]{what, where, own}, fields...)...)
+	}
+}
+
+// hasCopySlow reports whether a map-reduce has sdk.CopySlow for all its steps, and so for those of
+// its export. Options are opaque, so only its graph tells. Any map step but "map" will do, since
+// MapWith sets the options of that one.
+func hasCopySlow(graph []byte) bool {
+	var g struct{ Steps []dag.Step }
+	_ = json.Unmarshal(graph, &g) // the SDK has encoded it
+	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Options.CopySlow && s.Name != "map" })
 }
 
 // output exports a table to files. Its methods are the tasks of addSteps.
@@ -165,6 +195,7 @@ type output struct {
 	plain        bool            // the keys are not written
 	directories  *export.Columns // nil if all files are in the destination itself
 	stated       bool            // each job states the directory that it replaces
+	copySlow     bool            // the declaration has sdk.CopySlow
 	process      *claim.Owner    // set if the export is not a job
 }
 
@@ -188,6 +219,10 @@ type exportInput struct {
 	// Values and EmptyAllowed are those of a Replacement.
 	Values       []string `json:"values,omitempty" fanfold:"shapeless"`
 	EmptyAllowed bool     `json:"empty_allowed,omitempty" fanfold:"shapeless"`
+	// CopySlow is set if the job's graph has that option, which the worker's declaration may lack.
+	CopySlow bool `json:"copy_slow,omitempty" fanfold:"shapeless"`
+	// Probe is that of a streamexport.Request.
+	Probe string `json:"probe,omitempty" fanfold:"shapeless"`
 }
 
 // partition is the input of a task that writes a file.
@@ -207,7 +242,18 @@ type partition struct {
 	Turn string `json:"turn,omitempty" fanfold:"shapeless"`
 	// Noticed is set for the first partition, and has the notices of the step "begin".
 	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
+	// CopySlow and Probe are those of the exportInput.
+	CopySlow bool   `json:"copy_slow,omitempty" fanfold:"shapeless"`
+	Probe    string `json:"probe,omitempty" fanfold:"shapeless"`
 	codec.RowTypes
+}
+
+// race returns the export.Race for one attempt at writing the partition, or nil.
+func (p *partition) race() *export.Race {
+	if !p.CopySlow {
+		return nil
+	}
+	return new(export.Race)
 }
 
 func (p *partition) table() *Stored {
@@ -239,7 +285,7 @@ func (o *output) validate(ctx context.Context, in exportInput) (export.Destinati
 	if err != nil {
 		return d, invalidStore(err)
 	}
-	return d, nil
+	return d, checkProbe(ctx, d, in.Probe)
 }
 
 // partitions lists the files to write.
@@ -260,6 +306,10 @@ func (o *output) partitions(in exportInput) []partition {
 	if t.Skipped > 0 {
 		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, store.PathIn(t.Store, ""))}
 		parts = append(parts, partition{Store: t.Store, Folder: in.Folder, Name: export.SkippedName, Skipped: skipped})
+	}
+	for i := range parts {
+		parts[i].CopySlow = in.CopySlow
+		parts[i].Probe = in.Probe
 	}
 	return parts
 }
@@ -330,8 +380,12 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
+	d.Race = p.race()
 	isStaging := export.HiddenExtension(p.Name) != ""
 	if lacksTurn(d) && !isStaging {
+		if err := d.WinRace(ctx); err != nil {
+			return File{}, err
+		}
 		if err := o.takeTurn(ctx, d, p.Store, o.layout.Beside("")); err != nil {
 			return File{}, err
 		}

@@ -35,12 +35,9 @@ const maxOutputFiles = 200_000
 func (o *output) addDirectorySteps(name string, table sdk.Ref[Stored], folder sdk.Ref[string],
 	fields ...sdk.Field[exportInput],
 ) sdk.Ref[[]File] {
-	what := sdk.Into(table, func(in *exportInput) *Stored { return &in.Table })
-	where := sdk.Into(folder, func(in *exportInput) *string { return &in.Folder })
-	inputWith := func(field sdk.Field[exportInput]) sdk.Ref[exportInput] {
-		return sdk.Join(append([]sdk.Field[exportInput]{what, where, field}, fields...)...)
-	}
+	inputWith := o.inputs(table, folder, fields)
 	begin := sdk.NewTask(name+".begin", func(ctx context.Context, in exportInput) ([]dividedPartition, error) {
+		ctx = claim.WhileActive(ctx)
 		if in.Prepare {
 			return o.prepareDirectories(ctx, in)
 		}
@@ -50,7 +47,7 @@ func (o *output) addDirectorySteps(name string, table sdk.Ref[Stored], folder sd
 		if len(p.Survey) > 0 {
 			return o.survey(ctx, p)
 		}
-		return o.writeDirectoriesNoticing(ctx, p)
+		return o.writeDirectoriesNoticing(claim.WhileActive(ctx), p)
 	})
 	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
 	parts := sdk.Then(inputWith(prepare), begin, sdk.StepName("prepare"))
@@ -205,8 +202,12 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 	if err != nil {
 		return nil, err
 	}
+	d.Race = p.race()
 	takesTurn := lacksTurn(d) && !d.Stages()
 	if takesTurn { // a task that waits runs often, so it waits before it reads the rows
+		if err := d.WinRace(ctx); err != nil {
+			return nil, err
+		}
 		if err := o.takeTurnAt(ctx, d, p.Store, nil); err != nil {
 			return nil, err
 		}
@@ -218,7 +219,9 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 	defer d.KeepTurn(ctx)()
 	writeIn := func(dir string, rows iter.Seq2[*spill.Cursor, error]) error {
 		file, err := o.writeIn(ctx, d, dir, p.partition, rows)
-		files = append(files, file)
+		if err == nil { // otherwise a file with that name may be another attempt's
+			files = append(files, file)
+		}
 		return err
 	}
 	if p.Name == export.SkippedName {
@@ -343,6 +346,7 @@ func (o *output) publishStaged(ctx context.Context, d export.Destination, scope 
 	for i, p := range in.Parts {
 		if slices.ContainsFunc(in.Written[i], d.IsLost) {
 			p.Turn = d.Turn
+			p.CopySlow = false // the last step has no copies, and its checkpoint means that it is complete
 			// The first writing has reported the notices.
 			if in.Written[i], err = o.writeDirectories(notice.Collect(ctx), p); err != nil {
 				return err

@@ -55,7 +55,7 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	}
 	written := newFile(store.PathIn(p.Folder, p.Name), counted.size)
 	written.Skipped = p.Skipped.Skipped
-	return written, d.Change(ctx, p.Name, func() error { return file.Commit(true) })
+	return written, d.Commit(ctx, p.Name, file)
 }
 
 // encode writes records in the output's layout.

@@ -49,6 +49,7 @@ func (r *Reduction[In, K, V, Out]) ReplacedRows(layout Layout, by ...string) *sd
 	}
 	o := newOutput[K, Out](layout)
 	o.stated = true
+	o.copySlow = hasCopySlow(r.Graph())
 	if err := cmp.Or(o.layout.Check(), o.dropKeys(by)); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())
 	}

@@ -83,6 +83,9 @@ func historyOf(d export.Destination, tables string) (_ claim.History, err error)
 // original job's, so the fork has none; see lacksTurn. ReplacedRows rejects such a fork instead.
 func (o *output) resume(ctx context.Context, p partition) (export.Destination, error) {
 	d, err := o.open(ctx, p.Folder, p.Turn)
+	if err == nil {
+		err = checkProbe(ctx, d, p.Probe)
+	}
 	isFork := p.Turn != "" && p.Turn != turnOf(d)
 	if err != nil || !isFork || o.stated {
 		return d, err
@@ -140,7 +143,7 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 	folder sdk.Ref[string], end func(context.Context, endInput[Written]) ([]File, error),
 ) sdk.Ref[[]File] {
 	task := sdk.NewTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]noticedFile, error) {
-		ctx = notice.Keep(ctx)
+		ctx = notice.Keep(claim.WhileActive(ctx))
 		files, err := end(ctx, in)
 		machine := machineOf(in.Folder)
 		result := make([]noticedFile, len(files))

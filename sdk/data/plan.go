@@ -41,7 +41,9 @@ type planInput struct {
 	Order string `json:"order,omitempty" fanfold:"shapeless"`
 }
 
-// prepare is the plan task, which runs the steps "list", "scan" and "plan".
+// prepare is the plan task, which runs the steps "list", "scan" and "plan". The first and last read
+// only listings and headers. A scan reads a sampled file whole if it cannot seek in it. If scans
+// have failed, "plan" cuts the files itself and takes a smaller sample.
 func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
 	if in.Work.Dir != "" {
 		return nil, p.scan(ctx, in.split)

@@ -89,12 +89,14 @@ type noticedFile struct {
 
 func (o *output) writeNoticing(ctx context.Context, p partition) (noticedFile, error) {
 	ctx = notice.Keep(ctx)
+	p.CopySlow = p.CopySlow || o.copySlow // the graphs and workers of release 0.7 do not set it
 	file, err := o.write(ctx, p)
 	return noticedFile{file, notice.In(ctx).Counters().Noticed}, err
 }
 
 func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
 	ctx = notice.Keep(ctx)
+	p.CopySlow = p.CopySlow || o.copySlow // as in writeNoticing
 	files, err := o.writeDirectories(ctx, p)
 	if len(files) > 0 {
 		files[0].Noticed = notice.In(ctx).Counters().Noticed

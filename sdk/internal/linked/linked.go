@@ -23,6 +23,15 @@ var (
 // SetData makes package sdk call d. It must be called during initialization.
 func SetData(d link.Data[*sdk.Client]) { all.SetData(d) }
 
+// ExportSteps adds the steps that export a table to a workflow.
+type ExportSteps[Table, File any] = func(
+	name, layout string, copySlow bool, table sdk.Ref[Table], folder, probe sdk.Ref[string],
+) sdk.Ref[[]File]
+
+// StreamingExport is the ExportSteps that package data provides for package streamexport. Its type
+// arguments are those of package data, which imports this one.
+var StreamingExport any
+
 // SkipInvariantChecks makes package sdktest start nodes that do not check their whole state after
 // each log entry. Our own tests of large states set it.
 var SkipInvariantChecks bool

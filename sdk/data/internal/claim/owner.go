@@ -80,6 +80,23 @@ func ask(ctx context.Context, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsRespon
 	return known, err
 }
 
+// WhileActive returns a context for a task of an export, with a store.Recheck. A worker that is cut
+// off does not know that its task has finished elsewhere, and may reach the store before the cluster.
+func WhileActive(ctx context.Context) context.Context {
+	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) {
+		info := sdk.Info(ctx)
+		known, err := ask(ctx, &apiv1.KnownJobsRequest{Ids: []string{info.Job}, Step: info.Step})
+		if known == nil {
+			return err == nil, err
+		}
+		if len(known.Jobs) == 0 {
+			return false, nil
+		}
+		active := known.Jobs[0].StepActive
+		return active == nil || *active, nil // nil is from a node of release 0.6
+	})
+}
+
 // located adds the cluster and namespace to the running export.
 func (o Owner) located(ctx context.Context) (Owner, error) {
 	if !o.IsJob() {

@@ -53,4 +53,34 @@
 // If the job fails between steps 2 and 4, the marker stays until a retry or a later export has
 // completed the directory. In a bucket, nothing is staged: the tasks write their parts in step 3,
 // after the marker.
+//
+// # Rarer cases
+//
+//   - An export that is not stated also removes _SUCCESS at its start, unless its job was retried.
+//   - A stated export, and any export into a bucket's directories, reads the table once more to
+//     check its rows before it writes. A task sorts its partition by directory, through the
+//     temporary directory, and has one output file open at a time.
+//   - If the job ahead fails or is canceled, the next begins as soon as that job's attempts have
+//     stopped. If the job ahead is in a namespace that the worker's token cannot read, it loses its
+//     turn after 10 minutes without a running task.
+//   - Without permission to read claims, a stated export fails. Others take no turns, and have a
+//     notice if they meet a claim. Without permission to use the history, a stated export fails.
+//     Others log a warning, and their retries replace newer parts with a notice.
+//   - A retry writes lost staged files again. It fails if a job that was created later has exported
+//     to one of its directories. For a stated export, the retry of an ancestor counts too.
+//   - An export without a job, or a job with another data store, is not in the history. A retry
+//     then fails if the parts are newer than its job. If the destination's clock is off by over a
+//     minute, or leaves that in doubt, it replaces them with a notice.
+//   - A fork from a step after the turn waits for a turn of its own. An export that takes no turn
+//     leaves the staged files of running exports alone.
+//   - If another export has a marker in one of the directories, _SUCCESS is left to it, and a
+//     notice names the directory unless that is a running job. If the marker is of another layout
+//     and not of a running job, only a stated export withholds _SUCCESS, and others write it with a
+//     notice.
+//   - At the top of a destination, only part-* and data_0.* count as other programs' data files.
+//   - Parts under other directory columns fail an export of plain rows, and are a notice for one
+//     with keys. An export without directory columns examines only the first 1,000 files for this.
+//   - If the rows decide what they replace, a directory of at least 1 KiB that loses over half of
+//     its bytes is a notice.
+//   - A destination has one _skipped.jsonl, at its top, which describes only the latest export.
 package export

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
@@ -39,6 +40,8 @@ type Destination struct {
 	// an export applies stricter checks. The other forms existed in release 0.6, and must keep its
 	// programs working.
 	Stated bool
+	// Race is set in a task that may have a second attempt at the same time.
+	Race *Race
 }
 
 // Stages reports whether files can be renamed, so that the old ones stay until all new ones are
@@ -75,18 +78,46 @@ func (d Destination) KeepTurn(ctx context.Context) (stop func()) {
 // is gone by then, the change may have damaged a later export, so Change writes the directory's
 // marker again and removes _SUCCESS.
 func (d Destination) Change(ctx context.Context, name string, change func() error) error {
+	if err := d.WinRace(ctx); err != nil {
+		return err
+	}
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	ctx = context.WithoutCancel(ctx)
+	ctx, cancel := withGrace(store.WithRecheck(ctx, nil)) // the repair is for a task that has ended
+	defer cancel()
 	err := d.CheckTurn(ctx)
 	if marker := MarkerOf(name); marker != "" && errors.Is(err, claim.ErrLost) {
 		return errors.Join(err, store.WriteFile(ctx, d.Store, marker, nil, true), d.Store.Remove(ctx, SuccessMarker))
 	}
 	return err
+}
+
+// repairGrace is how long the second check of Change may outlast its context. It must not be cut
+// short by the cancellation that ends a turn, but neither wait for minutes for a store that is down.
+const repairGrace = 20 * time.Second
+
+// withGrace returns a context that ends repairGrace after ctx.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(repairGrace, cancel) })
+	return extended, func() {
+		stop()
+		cancel()
+	}
+}
+
+// Commit publishes a file as a Change.
+func (d Destination) Commit(ctx context.Context, name string, file store.Writer) error {
+	if uploader, ok := file.(store.Uploader); ok && d.isRacing() {
+		if err := uploader.Upload(); err != nil {
+			return err
+		}
+	}
+	return d.Change(ctx, name, func() error { return file.Commit(true) })
 }
 
 // markersOf returns the markers that guard the parts among some files.
@@ -101,8 +132,13 @@ func markersOf(names []string) (markers []string) {
 }
 
 // Mark must be called before files are replaced or deleted. It removes _SUCCESS after the markers
-// are in place, because until then an export to other directories may write it again.
+// are in place, because until then an export to other directories may write it again. In a
+// Race, both are deferred until the attempt has won.
 func (d Destination) Mark(ctx context.Context, names ...string) error {
+	if d.isRacing() {
+		d.Race.unmarked = append(d.Race.unmarked, names...)
+		return nil
+	}
 	markers := markersOf(names)
 	if len(markers) == 0 {
 		return nil

@@ -1,0 +1,161 @@
+package data_test
+
+import (
+	"context"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
+)
+
+// slowness is how long a slow host needs. It is below the lease, so only a copy can overtake it.
+const slowness = 5 * time.Minute
+
+func TestCopySlow_OvertakesAHungReducer(t *testing.T) {
+	var hung atomic.Bool
+	counted := data.MapReduce("counted", func(_ context.Context, word string, emit func(string, int)) error {
+		emit(word, 1)
+		return nil
+	}, func(ctx context.Context, word string, ones iter.Seq[int]) (int, error) {
+		if word == "a" && !hung.Swap(true) {
+			<-ctx.Done()
+		}
+		return len(slices.Collect(ones)), ctx.Err()
+	}, sdk.CopySlow()).Partitions(4)
+	onSite(t, func(s site) {
+		began := time.Now()
+		_, table := finished(s, counted, data.List(strings.Fields("a b c d e f g h a")...))
+		if rows := rowsOf(s.T, table); len(rows) != 8 || rows["a"] != 2 || time.Since(began) >= slowness {
+			s.Errorf("got %v after %v", rows, time.Since(began))
+		}
+	}, counted)
+}
+
+// laggingStore is a bucket in which one write of the last part is slow. As with a request that has
+// left the process, a cancellation does not stop that write.
+type laggingStore struct {
+	data.Store
+	armed *atomic.Bool
+	// inCommit delays the request that publishes the part, and not the transfer of its content.
+	inCommit bool
+}
+
+type laggingWriter struct {
+	data.Writer
+	inCommit bool
+	lag      time.Duration
+}
+
+func (s laggingStore) Create(ctx context.Context, name string) (data.Writer, error) {
+	w, err := s.Store.Create(ctx, name)
+	if err == nil && path.Base(name) == "part-00003.txt" && s.armed.Swap(false) {
+		w = &laggingWriter{Writer: w, inCommit: s.inCommit, lag: slowness}
+	}
+	return w, err
+}
+
+func (w *laggingWriter) Upload() error {
+	if !w.inCommit {
+		time.Sleep(w.lag)
+		w.lag = 0
+	}
+	return nil
+}
+
+func (w *laggingWriter) Commit(durable bool) error {
+	time.Sleep(w.lag)
+	return w.Writer.Commit(durable)
+}
+
+func TestCopySlow_LoserOfAnExportChangesNothing(t *testing.T) {
+	copied := data.Map("copied", func(_ context.Context, text string, emit func(edition)) error {
+		emit(edition{1, text})
+		return nil
+	}, sdk.CopySlow())
+	flat := copied.Written(data.AsLines)
+	byDay := copied.WrittenRows(data.AsLines, "day")
+	replaced := copied.ReplacedRows(data.AsLines, "day")
+	forms := map[string]func(site, data.Route[string]) exportJob{
+		"Written":     func(s site, in data.Route[string]) exportJob { return startExport(s, flat, in) },
+		"WrittenRows": func(s site, in data.Route[string]) exportJob { return startExport(s, byDay, in) },
+		"ReplacedRows": func(s site, in data.Route[string]) exportJob {
+			return startExport(s, replaced, in.Replacing("1"))
+		},
+	}
+	onSite(t, func(s site) {
+		for form, export := range forms {
+			for _, inCommit := range []bool{false, true} {
+				dir := s.TempDir()
+				var armed atomic.Bool
+				armed.Store(true)
+				data.Register("lagging", func(address string) (data.Store, error) {
+					inner, err := data.Open(dir + strings.TrimPrefix(address, "lagging://bucket"))
+					return laggingStore{inner, &armed, inCommit}, err
+				})
+				const out = "lagging://bucket/out"
+				began := time.Now()
+				s.must(s.outcome(export(s, data.List("old", "old", "old", "old").To(out))))
+				if overtaken := time.Since(began) < slowness; overtaken == inCommit || armed.Load() {
+					s.Errorf("%s, slow in its commit: %v, took %v", form, inCommit, time.Since(began))
+				}
+				s.must(s.outcome(export(s, data.List("new", "new", "new", "new").To(out))))
+				time.Sleep(slowness)
+				got := s.editionIn(out)
+				if files := filesBelow(s.T, dir); got != "0 old, 4 new" || len(files) != 5 {
+					s.Errorf("%s, slow in its commit: %v, left %s in %q", form, inCommit, got, files)
+				}
+			}
+		}
+	}, flat, byDay, replaced)
+}
+
+// cutOffStore is a bucket that calls cutOff when the first part is created, and afterward rechecks
+// that write as a store does that has waited.
+type cutOffStore struct {
+	data.Store
+	cutOff  func() bool
+	allowed chan bool
+}
+
+func (s cutOffStore) Create(ctx context.Context, name string) (data.Writer, error) {
+	if name == "part-00000.txt" && s.cutOff() {
+		allowed, err := blobs.MayStillChange(context.WithoutCancel(ctx))
+		s.allowed <- allowed || err != nil
+	}
+	return s.Store.Create(ctx, name)
+}
+
+func TestExport_ForbidsTheDelayedChangeOfATaskThatHasMoved(t *testing.T) {
+	flat := editions.Written(data.AsLines)
+	for _, moves := range []bool{false, true} {
+		onSite(t, func(s site) {
+			worker := s.cluster.StartWorker(sdk.WorkerConfig{}, flat)
+			var happened atomic.Bool
+			bucket := cutOffStore{allowed: make(chan bool, 1), cutOff: func() bool {
+				first := !happened.Swap(true)
+				if first && moves {
+					worker.Isolate()
+					s.cluster.StartWorker(sdk.WorkerConfig{}, flat)
+					time.Sleep(slowness)
+					worker.Rejoin()
+				}
+				return first
+			}}
+			var err error
+			bucket.Store, err = data.Open(s.TempDir())
+			s.must(err)
+			data.Register("cutoff", func(string) (data.Store, error) { return bucket, nil })
+			s.must(s.outcome(startExport(s, flat, data.List("a").To("cutoff://out"))))
+			if allowed := <-bucket.allowed; allowed == moves {
+				s.Errorf("the task has moved: %v; its change is allowed: %v", moves, allowed)
+			}
+		})
+	}
+}
