@@ -130,7 +130,7 @@ func benchDataWorkerCmd(a *cli.App) *cobra.Command {
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 1}})
 			commands, wait := streaming.Commands("default")
 			defer wait()
-			worker.Register(append(databench.Tasks(), commands)...)
+			worker.Register(append(databench.Tasks(), commands...)...)
 			return worker.Run(ctx)
 		},
 	}

@@ -118,6 +118,8 @@ environment.`,
 		"number of tasks to run concurrently (default: the number of CPUs)")
 	jobs.VisitAll(func(f *pflag.Flag) { f.Shorthand = "j"; flags.AddFlag(f) })
 	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per task")
+	flags.BoolVar(&c.CopySlow, "copy-slow", false,
+		"speculative execution: start a second copy of the last tasks if they run much longer than the rest")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs")
 	flags.BoolVar(&c.Strict, "strict", false, "with --remote, fail instead of warning if a worker lacks a variable or a file is too large to ship")
 	flags.BoolVar(&c.Remote, "remote", false,

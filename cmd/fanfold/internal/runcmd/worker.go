@@ -160,7 +160,7 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 			if allow {
 				mapReduce, wait := streaming.Commands(queue)
 				defer wait()
-				worker.Register(filemap.Commands(), mapReduce)
+				worker.Register(append(mapReduce, filemap.Commands())...)
 			} else {
 				// serve this queue without declaring it as the task's default
 				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue)))

@@ -59,9 +59,12 @@ func (r *runner) filter(s *Spec, role, command string) data.Filter {
 		r.running.Add(1)
 		defer r.running.Done()
 		if s.Timeout > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %v", s.Timeout))
-			defer cancel()
+			limited := &timeout{in: in, out: out}
+			in = limited
+			out = limited
+			var stop func()
+			ctx, stop = limited.start(ctx, s.Timeout)
+			defer stop()
 		}
 		err := r.run(ctx, shell.Args(command), slices.Concat(s.Env, environment(ctx, s, role)), in, &plainText{to: out})
 		if r.ended != nil {

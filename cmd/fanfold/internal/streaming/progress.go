@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
@@ -27,9 +28,14 @@ func (s *session) follow(ctx context.Context) error {
 	})
 	defer stop()
 	var last *sdk.JobStatus
+	checked := !s.Remote
 	for status, err := range s.client.Watch(ctx, s.checkpoint.Job) {
 		if err != nil {
 			return err
+		}
+		if !checked && sdk.State(stepOf(status, "plan").GetState()) == sdk.Success {
+			s.checkStore(ctx)
+			checked = true
 		}
 		last = status
 		show(status)
@@ -50,15 +56,22 @@ func (s *session) stepResult(ctx context.Context, step *apiv1.StepStatus) ([]byt
 	return doc.Bytes(), err
 }
 
-func (s *session) tasks(ctx context.Context, request *apiv1.ListTasksRequest) (tasks *apiv1.ListTasksResponse, _ error) {
-	err := s.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		answer, err := api.ListTasks(ctx, connect.NewRequest(request))
+func (s *session) tasks(ctx context.Context, request *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+	return call(ctx, s.client, apiv1connect.FanfoldClient.ListTasks, request)
+}
+
+// call makes a request for which the client has no method.
+func call[Req, Res any](
+	ctx context.Context, client *sdk.Client, method apiclient.Method[Req, Res], request *Req,
+) (response *Res, _ error) {
+	err := client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		answer, err := method(api, ctx, connect.NewRequest(request))
 		if err == nil {
-			tasks = answer.Msg
+			response = answer.Msg
 		}
 		return err
 	})
-	return tasks, err
+	return response, err
 }
 
 // maxRemoteLines is how many lines of the workers' standard error are shown.
@@ -71,6 +84,8 @@ func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
 	for entry, err := range s.client.Logs(ctx, s.checkpoint.Job, sdk.LogFilter{Follow: true}) {
 		switch step, line := entry.GetStep(), entry.GetLine(); {
 		case err != nil: // the log is only an aid, and the token may not allow reading it
+		case isWait(line.GetText()) && line.GetTimeMs() >= since.UnixMilli():
+			s.noteWait(line.GetText())
 		case step != "map" && step != "reduce", strings.HasPrefix(line.GetText(), statusLine), line.GetTimeMs() < since.UnixMilli():
 		case slog.Level(line.GetLevel()) >= slog.LevelWarn:
 			s.warnOnce(line.GetText())

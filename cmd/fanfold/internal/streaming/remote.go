@@ -29,12 +29,15 @@ const (
 	MapTask = workflowName + ".map"
 )
 
-// Commands returns the tasks that run the commands of `fanfold mapreduce --remote` from queue. On a
-// worker that registers them, anyone who may submit jobs can run any command as the worker's user.
-// wait blocks until all running commands have exited.
-func Commands(queue string) (tasks sdk.Registrable, wait func()) {
+// Commands returns the tasks that run the commands of `fanfold mapreduce --remote` from queue, and
+// write its output. On a worker that registers them, anyone who may submit jobs can run any command
+// as the worker's user. wait blocks until all running commands have exited.
+func Commands(queue string) (tasks []sdk.Registrable, wait func()) {
 	running := new(sync.WaitGroup)
-	return newWorkflow(queue, 3, func(ctx context.Context) (data.Pipeline, error) {
+	for _, layout := range layouts {
+		tasks = append(tasks, newExport(queue, layout, false))
+	}
+	mapReduce := newWorkflow(queue, 3, false, func(ctx context.Context) (data.Pipeline, error) {
 		var spec Spec
 		headers := sdk.Headers(ctx)
 		if err := json.Unmarshal([]byte(cmp.Or(headers[extendedSpecHeader], headers[specHeader])), &spec); err != nil {
@@ -51,7 +54,8 @@ func Commands(queue string) (tasks sdk.Registrable, wait func()) {
 		pipeline := spec.pipeline(&runner{env: os.Environ(), dir: dir.prepare, running: running})
 		pipeline.Close = dir.remove
 		return pipeline, nil
-	}), running.Wait
+	})
+	return append(tasks, mapReduce), running.Wait
 }
 
 // workDir is a task's temporary directory with the shipped files. The task's first command creates

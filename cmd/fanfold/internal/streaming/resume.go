@@ -61,6 +61,14 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 	if earlier.Job == "" {
 		return false, err
 	}
+	if earlier.Export != "" { // if its run was killed, it may still be writing
+		if err := s.stopExport(ctx, earlier.Export); err != nil {
+			return false, err
+		}
+		if err := s.removeMarker(ctx); err != nil {
+			return false, err
+		}
+	}
 	status, err := s.client.Status(ctx, earlier.Job)
 	if errors.Is(err, sdk.ErrNotFound) {
 		return false, s.removeFiles(ctx, earlier)
@@ -76,6 +84,7 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 		return false, s.discard(ctx, earlier)
 	}
 	s.checkpoint.Job, s.checkpoint.Origin, s.checkpoint.Outputs = earlier.Job, earlier.Origin, earlier.Outputs
+	s.keepCopySlow(earlier, status)
 	if earlier.Reducer != s.Spec.Reducer || s.reducing.Stale(earlier.Reduce, earlier.Outputs) != nil {
 		return s.reduceAgain(ctx, earlier)
 	}
@@ -89,6 +98,15 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 		fmt.Fprintln(s.Err, resume.Unseen)
 	}
 	return true, s.client.Retry(ctx, earlier.Job)
+}
+
+// keepCopySlow says so if a resumed job ignores a change of --copy-slow, which is in its graph.
+func (s *session) keepCopySlow(earlier checkpoint, status *sdk.JobStatus) {
+	s.checkpoint.CopySlow = earlier.CopySlow
+	if earlier.CopySlow != s.CopySlow && sdk.StateOf(status) != sdk.Success {
+		fmt.Fprintf(s.Err, "warning: the job keeps --copy-slow=%v from its first run: add --fresh to change that\n",
+			earlier.CopySlow)
+	}
 }
 
 // whyStartOver returns why no result of an earlier job can be kept, or "".

@@ -35,6 +35,7 @@ type Config struct {
 	SkipLines  int      // lines to skip at the start of each file
 	Parallel   int      // concurrent tasks; ignored if Remote is set
 	Attempts   int
+	CopySlow   bool // speculative execution: run slow tasks twice
 	Fresh      bool // do not resume
 	Strict     bool // fail if a remote command may lack a file or variable
 	// Remote runs the commands on the workers that serve RemoteQueue instead of in this process.
@@ -64,9 +65,10 @@ type session struct {
 	runner   runner
 	workflow *sdk.Workflow[data.Source[string], table]
 
-	mu         sync.Mutex // guards checkpoint.Outputs and warnings while the job runs
+	mu         sync.Mutex // guards checkpoint.Outputs, warnings and waitNoted while the job runs
 	checkpoint checkpoint
 	warnings   []string
+	waitNoted  time.Time
 }
 
 // Run runs the job, or resumes an earlier job of the same command line, and writes its result.
@@ -117,6 +119,9 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	for _, problem := range s.all.Names.CheckScripts() {
 		fmt.Fprintln(s.Err, "warning:", problem)
 	}
+	if s.CopySlow && s.Spec.Partitions <= 1 {
+		fmt.Fprintln(s.Err, "warning: --copy-slow cannot tell that the only reducer is slow: add --partitions")
+	}
 	if s.Remote {
 		s.files, err = s.selectFiles(s.all)
 		parts := append(s.files.names(), s.Spec.encode())
@@ -146,7 +151,7 @@ func (s *session) run(ctx context.Context) error {
 	if s.Remote {
 		queue = s.RemoteQueue
 	}
-	s.workflow = newWorkflow(queue, s.Attempts, s.pipeline)
+	s.workflow = newWorkflow(queue, s.Attempts, s.CopySlow, s.pipeline)
 	since := time.Now() // the log of a resumed job also has the errors that the user has fixed
 	resumed, err := s.resume(ctx)
 	if err == nil && !resumed {
@@ -183,6 +188,7 @@ func (s *session) pipeline(ctx context.Context) (data.Pipeline, error) {
 func (s *session) submit(ctx context.Context, hashLimit int64) error {
 	job := sdk.NewJobID()
 	s.checkpoint.Job, s.checkpoint.Origin, s.checkpoint.Outputs = job, job, resume.Outputs{}
+	s.checkpoint.CopySlow = s.CopySlow
 	if err := s.state.save(s.checkpoint); err != nil {
 		return err
 	}
@@ -204,7 +210,11 @@ func (s *session) submit(ctx context.Context, hashLimit int64) error {
 		}
 		place = sdk.Header(s.Spec.header(), s.Spec.encode())
 	}
-	if _, err := s.workflow.Submit(ctx, s.client, source, sdk.JobID(job), place); err != nil {
+	options := []sdk.SubmitOption{sdk.JobID(job), place}
+	if s.CopySlow {
+		options = append(options, sdk.Header(copySlowHeader, "true"))
+	}
+	if _, err := s.workflow.Submit(ctx, s.client, source, options...); err != nil {
 		return err
 	}
 	if s.Submitted != nil {
@@ -248,7 +258,7 @@ func (s *session) followRemote(ctx context.Context, since time.Time) error {
 // work follows the job while a worker in this process runs its tasks.
 func (s *session) work(ctx context.Context) error {
 	config := sdk.WorkerConfig{Queues: map[string]int{localQueue: s.Parallel}, Version: s.checkpoint.Origin, Prefetch: sdk.NoPrefetch,
-		DrainTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)}
+		DrainTimeout: time.Second, Logger: slog.New(waitHandler{s})}
 	if s.Cluster == "" {
 		config.LeaseTTL = 5 * time.Second // a resumed run waits this long for the tasks of a killed one
 	}
@@ -289,7 +299,7 @@ func failure(job *sdk.JobStatus) error {
 // deliver writes the result and the counters. If that fails, the next run writes all of it again.
 func (s *session) deliver(ctx context.Context, result table) (err error) {
 	if s.Output != "" {
-		_, err = result.Write(ctx, s.Output, data.AsLines+map[string]data.Layout{"gzip": ".gz", "zstd": ".zst"}[s.Compress])
+		err = s.writeOutput(ctx, result)
 	} else {
 		// A reader such as head may close the pipe early. Catch SIGPIPE, because the job is
 		// complete and must still be cleaned up.
@@ -299,8 +309,7 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) && s.Remote {
-		return exit.With(exit.Failure, "set "+data.AddressVariable+" on all workers and here to a directory or bucket that they share, "+
-			"and run the same command line", errors.Join(err, s.forget()))
+		return exit.With(exit.Failure, unsharedAdvice, errors.Join(err, s.forget()))
 	} else if err != nil && ctx.Err() == nil {
 		return exit.With(exit.Failure, "run the same command line to write the result again, or add --fresh to start over", err)
 	} else if err != nil {

@@ -53,9 +53,15 @@ type Spec struct {
 
 type table = data.Table[struct{}, string]
 
-func newWorkflow(queue string, attempts int, pipeline func(context.Context) (data.Pipeline, error)) *sdk.Workflow[data.Source[string], table] {
-	return data.Streaming(workflowName, pipeline, sdk.Queue(queue),
-		sdk.Retry(sdk.RetryPolicy{MaxAttempts: attempts, First: time.Second, CrashLimit: 10}))
+func newWorkflow(
+	queue string, attempts int, copySlow bool, pipeline func(context.Context) (data.Pipeline, error),
+) *sdk.Workflow[data.Source[string], table] {
+	retry := sdk.Retry(sdk.RetryPolicy{MaxAttempts: attempts, First: time.Second, CrashLimit: 10})
+	options := []sdk.WorkflowOption{sdk.Queue(queue), retry}
+	if copySlow {
+		options = append(options, sdk.CopySlow())
+	}
+	return data.Streaming(workflowName, pipeline, options...)
 }
 
 func isBuiltin(command string) bool { return command == "count" || command == "sum" }

@@ -34,6 +34,10 @@ type checkpoint struct {
 	Reducer string          `json:"reducer"`
 	Reduce  resume.Snapshot `json:"reduce"`
 	Outputs resume.Outputs  `json:"outputs"`
+	// CopySlow is the setting with which Job was submitted.
+	CopySlow bool `json:"copy_slow,omitempty"`
+	// Export is the job with which the workers write the output, once there is one.
+	Export string `json:"export,omitempty"`
 }
 
 // keepState is how long an unfinished job can be resumed. Its files may be as large as its input.

@@ -1,0 +1,291 @@
+package streaming
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/streamexport"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+// With --remote, the workers write the output to a bucket, so that it does not pass through this
+// machine. The export is a job of its own. As a part of the map-reduce job, it would replace the
+// output after Ctrl-C, and could not be left out for workers that cannot run it.
+
+const (
+	// maxExportWait is how long an export may be blocked by another export, or lack a worker.
+	maxExportWait = time.Minute
+	// exportCheckInterval is how often the export is examined.
+	exportCheckInterval = 2 * time.Second
+	// ownSpeed is how many bytes a second this process is assumed to write: a gigabit.
+	ownSpeed = 125e6
+	// stopTimeout limits the wait for the attempts of a canceled export. It exceeds the default
+	// lease, after which the attempts of a lost worker count as stopped.
+	stopTimeout = time.Minute
+	// interruptTimeout limits the requests that clean up after Ctrl-C.
+	interruptTimeout = 5 * time.Second
+)
+
+// layouts has the layout for each value of --compress.
+var layouts = map[string]data.Layout{"": data.AsLines, "gzip": data.AsLines + ".gz", "zstd": data.AsLines + ".zst"}
+
+func exportName(layout data.Layout) string { return workflowName + "." + string(layout) }
+
+func newExport(queue string, layout data.Layout, copySlow bool) *sdk.Workflow[streamexport.Request, []data.File] {
+	// An export runs none of the user's commands, so --attempts does not apply.
+	retry := sdk.Retry(sdk.RetryPolicy{MaxAttempts: 3, First: time.Second, CrashLimit: 10})
+	return streamexport.Workflow(exportName(layout), layout, copySlow, sdk.Queue(queue), retry)
+}
+
+// notExported is the reason why the workers have not written the output, if this process may write
+// it instead.
+type notExported string
+
+func (e notExported) Error() string { return string(e) }
+
+const errNoExporter = notExported("no connected worker can write it (that needs release 0.8)")
+
+// writeOutput writes the result to --output.
+func (s *session) writeOutput(ctx context.Context, result table) error {
+	if s.Remote && strings.Contains(s.Output, "://") {
+		err := s.export(ctx, result)
+		reason, ok := errors.AsType[notExported](err)
+		if !ok || ctx.Err() != nil {
+			return err
+		}
+		fmt.Fprintln(s.Err, "note: the output passes through this machine, because", output.OneLine(reason.Error()))
+	}
+	if strings.Contains(s.Output, "://") {
+		if err := s.revokeExports(ctx); err != nil {
+			return err
+		}
+	}
+	_, err := result.Write(ctx, s.Output, layouts[s.Compress])
+	return err
+}
+
+// revokeExports deletes the probes in the output, without which no export job changes it. The job of
+// a killed command may still be queued, and would later replace this output with an older one.
+func (s *session) revokeExports(ctx context.Context) error {
+	destination, err := data.Open(s.Output)
+	if err != nil {
+		return err
+	}
+	for entry, err := range destination.List(ctx, streamexport.ProbePrefix) {
+		if err == nil && streamexport.IsProbe(entry) {
+			err = destination.Remove(ctx, entry.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
+func (s *session) export(ctx context.Context, result table) (err error) {
+	if s.lacksExporter(ctx) {
+		return errNoExporter
+	}
+	destination, err := data.Open(s.Output)
+	if err != nil {
+		return err
+	}
+	id := sdk.NewJobID()
+	s.checkpoint.Export = id
+	if err := s.state.save(s.checkpoint); err != nil {
+		return err
+	}
+	defer func() {
+		stopErr := s.stopExport(ctx, id)
+		switch {
+		case stopErr == nil, err == nil:
+		case ctx.Err() != nil: // the caller reports only the interruption
+			fmt.Fprintln(s.Err, "warning:", stopErr)
+		default: // this process must not write beside an export that may still run
+			err = stopErr
+		}
+	}()
+	request := streamexport.Request{Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id)}
+	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
+		return err
+	}
+	job, err := newExport(s.RemoteQueue, layouts[s.Compress], s.CopySlow).Submit(ctx, s.client, request, sdk.JobID(id))
+	if err != nil {
+		return notExported("the export was not submitted: " + err.Error())
+	}
+	fmt.Fprintln(s.Err, "the workers write the output in job", id)
+	files, err := s.awaitExport(ctx, job, result.Counters.BytesWritten)
+	if errors.As(err, new(notExported)) && isTakenOver(ctx, destination, request.Probe, err) {
+		return fmt.Errorf("another export has taken over %s", s.Output)
+	} else if err != nil {
+		return err
+	}
+	return checkParts(ctx, destination, files)
+}
+
+// isTakenOver reports whether a later export is why the workers have failed. Writing the output from
+// here would then replace newer rows.
+func isTakenOver(ctx context.Context, destination data.Store, probe string, failure error) bool {
+	if strings.Contains(failure.Error(), datamarker.TakenOver) {
+		return true
+	}
+	for range destination.List(ctx, probe) {
+		return false
+	}
+	return true // see revokeExports
+}
+
+// awaitExport returns the files of the export, unless it fails or stays blocked.
+func (s *session) awaitExport(ctx context.Context, job *sdk.Job[[]data.File], size int64) ([]data.File, error) {
+	awaiting, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	go func() { stop(s.watchExport(awaiting, job.ID(), size)) }()
+	go s.showWaits(awaiting, job.ID())
+	files, err := job.Await(awaiting)
+	if err == nil || awaiting.Err() != nil {
+		return files, cmp.Or(context.Cause(awaiting), err)
+	}
+	status, statusErr := s.client.Status(ctx, job.ID())
+	if statusErr != nil || sdk.StateOf(status) != sdk.Failure { // somebody has canceled it
+		return nil, err
+	}
+	return nil, notExported("the workers could not write it: " + status.GetError().GetMessage())
+}
+
+// watchExport returns the reason once an export of the given size has been blocked for too long.
+func (s *session) watchExport(ctx context.Context, id string, size int64) error {
+	ticker := time.NewTicker(exportCheckInterval)
+	defer ticker.Stop()
+	var finished uint64
+	var blocked time.Duration
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-ticker.C:
+		}
+		s.state.touch()
+		status, err := s.client.Status(ctx, id)
+		if err != nil { // Await reports an error that lasts
+			continue
+		}
+		tasks := countTasks(status)
+		if tasks.succeeded > finished {
+			finished = tasks.succeeded
+			blocked = 0
+		}
+		if tasks.started > 0 {
+			continue
+		}
+		blocked += exportCheckInterval
+		switch {
+		case blocked < maxExportWait:
+		case s.lacksExporter(ctx):
+			return errNoExporter
+		case tasks.postponed > 0:
+			return notExported("another export holds the destination")
+		// A free slot is worth waiting for as long as this process would need for the whole output.
+		case blocked.Seconds() >= float64(size)/ownSpeed:
+			return notExported("no worker has a free slot")
+		}
+	}
+}
+
+// taskCounts adds up the tasks of a job's steps.
+type taskCounts struct{ succeeded, started, postponed uint64 }
+
+func countTasks(status *sdk.JobStatus) (n taskCounts) {
+	for _, step := range status.GetSteps() {
+		n.succeeded += step.GetSucceeded()
+		n.started += step.GetStarted()
+		n.postponed += step.GetRetrying()
+	}
+	return n
+}
+
+// lacksExporter reports whether it is known that no connected worker has the export's tasks.
+func (s *session) lacksExporter(ctx context.Context) bool {
+	request := &apiv1.ListWorkersRequest{Namespace: s.namespace(ctx)}
+	answer, err := call(ctx, s.client, apiv1connect.FanfoldClient.ListWorkers, request)
+	need := offers.Need{Task: exportName(layouts[s.Compress]) + ".write", Queue: s.RemoteQueue}
+	return err == nil && need.Missing(answer.GetWorkers()) != ""
+}
+
+// namespace returns the client's namespace, or "" if the cluster does not answer.
+func (s *session) namespace(ctx context.Context) string {
+	known, _ := s.client.KnownJobs(ctx)
+	return known.GetNamespace()
+}
+
+// checkParts verifies that this machine sees the files that the workers have written.
+func checkParts(ctx context.Context, destination data.Store, files []data.File) error {
+	sizes := map[string]int64{}
+	for entry, err := range destination.List(ctx, "part-") {
+		if err != nil {
+			return err
+		}
+		sizes[entry.Name] = entry.Size
+	}
+	for _, f := range files {
+		if size, found := sizes[path.Base(f.Path)]; !found || size != f.Size {
+			return fmt.Errorf("the workers have written %s, but it is missing or changed: "+
+				"check that nothing else writes there", f.Path)
+		}
+	}
+	return nil
+}
+
+// stopExport cancels an export job unless it has finished, and removes its probe. If ctx has not
+// ended, it also waits for the job's attempts, which could otherwise damage the next output.
+func (s *session) stopExport(ctx context.Context, id string) error {
+	cleaning, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptTimeout, cancel) })()
+	status, err := s.client.Status(cleaning, id)
+	state := sdk.StateOf(status)
+	if err == nil && state != sdk.Success && state != sdk.Failure && state != sdk.Canceled {
+		err = s.client.Cancel(cleaning, id, "`fanfold mapreduce` no longer waits for it")
+	}
+	if err != nil && !errors.Is(err, sdk.ErrConflict) && !errors.Is(err, sdk.ErrNotFound) {
+		return fmt.Errorf("job %s may still write to %s: %w", id, s.Output, err)
+	}
+	if state != sdk.Success {
+		s.awaitAttempts(ctx, id)
+	}
+	if destination, err := data.Open(s.Output); err == nil {
+		_ = destination.Remove(cleaning, streamexport.ProbeName(id)) // readers skip a file that remains
+	}
+	// The command reports the failure. Left in the dead-letter queue, it would call for a retry that
+	// cannot succeed, after every run on workers that may not write there.
+	if state == sdk.Failure {
+		_ = s.client.Purge(ctx, id)
+	}
+	return nil
+}
+
+// awaitAttempts waits until the workers have stopped the attempts of a finished export. It gives up
+// after stopTimeout: an attempt that is still running then is like that of a frozen worker.
+func (s *session) awaitAttempts(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	request := &apiv1.KnownJobsRequest{Namespace: s.namespace(ctx), Ids: []string{id}, Step: "end"}
+	for {
+		known, err := call(ctx, s.client, apiv1connect.FanfoldClient.KnownJobs, request)
+		if err != nil || len(known.GetJobs()) == 0 || !known.GetJobs()[0].GetStepActive() {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
