@@ -79,6 +79,21 @@ func TestLines(t *testing.T) {
 	}
 }
 
+func TestSortedFiles(t *testing.T) {
+	dir := in(t, map[string]string{"a": "c\na\nb\na\n"})
+	var got []byte
+	for _, file := range sdktest.Run(t, SortedFiles, data.Lines(dir).To(t.TempDir())) {
+		text, err := file.Bytes(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, text...)
+	}
+	if string(got) != "a\na\nb\nc\n" {
+		t.Errorf("the files have %q", got)
+	}
+}
+
 func TestRevenue(t *testing.T) {
 	dir := in(t, map[string]string{
 		"customers.csv": "id,name\n7,Ada\n9,\"Lovelace, A.\"\n",

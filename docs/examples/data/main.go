@@ -5,9 +5,12 @@
 //	go run ./docs/examples/data words 'books/**/*.txt'
 //	go run ./docs/examples/data words 'books/**/*.txt' counts/
 //	go run ./docs/examples/data sort access.log
+//	go run ./docs/examples/data sort s3://bucket/in s3://bucket/out
 //	go run ./docs/examples/data join customers.csv orders.csv
 //	go run ./docs/examples/data pagerank "$(go env GOROOT)/src"
 //	go run ./docs/examples/data daily /srv/shop
+//
+// On further machines, `go run ./docs/examples/data work` is only a worker.
 package main
 
 import (
@@ -33,6 +36,9 @@ func main() {
 	}
 }
 
+// exports has the jobs that write files, by their commands.
+var exports = map[string]*sdk.Workflow[data.Route[string], []data.File]{"words": WordFiles, "sort": SortedFiles}
+
 func run(ctx context.Context, args []string, out io.Writer) error {
 	client, err := sdk.NewClient(sdk.FromEnv())
 	if err != nil {
@@ -42,7 +48,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
-	worker.Register(TopWords, WordFiles, Lines, Revenue, PageRank)
+	worker.Register(TopWords, WordFiles, Lines, SortedFiles, Revenue, PageRank)
 	worker.Register(pipeline...)
 	go func() {
 		if err := worker.Run(working); err != nil {
@@ -56,8 +62,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			fmt.Fprintf(out, "%8d %s\n", row.Value, row.Key)
 		}
 		return err
-	case len(args) == 3 && args[0] == "words":
-		files, err := await(ctx, client, WordFiles, data.Lines(args[1]).To(args[2]))
+	case len(args) == 1 && args[0] == "work":
+		<-ctx.Done()
+		return nil
+	case len(args) == 3 && exports[args[0]] != nil:
+		files, err := await(ctx, client, exports[args[0]], data.Lines(args[1]).To(args[2]))
 		for _, file := range files {
 			fmt.Fprintln(out, file.Path)
 		}
@@ -99,7 +108,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		return printRanks(ctx, out, pages, 10)
 	}
-	return fmt.Errorf("give words, sort, join, pagerank or daily, and the files")
+	return fmt.Errorf("give words, sort, join, pagerank or daily and the files, or work")
 }
 
 func await[In, Out any](ctx context.Context, client *sdk.Client, w sdk.Submittable[In, Out], in In) (out Out, err error) {

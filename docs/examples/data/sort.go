@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -11,3 +12,9 @@ var Lines = data.Sort("lines", func(_ context.Context, line string, emit func(st
 	emit(line, struct{}{})
 	return nil
 })
+
+// SortedFiles sorts lines into files, without waiting for a slow machine.
+var SortedFiles = data.Sort("sorted", func(_ context.Context, line string, emit func(string, string)) error {
+	emit(line, line)
+	return nil
+}, sdk.CopySlow()).Partitions(16).WrittenRows(data.AsLines)

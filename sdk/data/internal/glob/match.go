@@ -3,6 +3,18 @@
 // Patterns are those of bash with globstar. Unlike in a shell, a leading element that names an
 // existing file or directory is taken literally, wildcards skip the markers of Hadoop and Spark,
 // and composed and decomposed accents are equal.
+//
+// # Finer points
+//
+//   - A name that exists is taken literally: if a directory run[1] exists, run[1]/*.txt reads it
+//     and not run1. From the first path element with a wildcard on, braces work the other way: they
+//     are alternatives, and are taken literally only if those match nothing.
+//   - Wildcards and directories skip names that begin with a dot, the markers of Spark, Hadoop and
+//     Hive, such as _SUCCESS, _temporary, _committed_* and _metadata, and an export's
+//     _skipped.jsonl. Directories and * also skip desktop.ini and Thumbs.db.
+//   - Symbolic links are followed, and broken ones are skipped. Below a directory or **, each
+//     directory is read once, even if a link also leads to it.
+//   - A named pipe is an error, because tasks cannot split it or read it again.
 package glob
 
 import (

@@ -2,6 +2,81 @@
 //
 // Such a loss may be harmless, as when nobody reads the field afterwards, so it fails only a
 // strict job. A notice has the form "boundary: what has happened: remedy [kind:field]".
+//
+// # What is noticed
+//
+// A field is ambiguous if, through embedded structs, another field has the same name and conflicts
+// with it or hides it.
+//
+//   - JSON input: no document has a value for a field that is not optional. A string may be null in
+//     all documents. If a job has more than 16 sources, the further ones are checked as one.
+//   - Input files: all records of one are skipped; a column belongs to an unexported or ambiguous
+//     field, or appears twice; the column of an embedded pointer holds other text, cannot be told
+//     from those of other fields, or is read into a struct that is embedded by value.
+//   - Lists and parameters travel as JSON, so unexported and ambiguous fields are lost, and bytes
+//     that are not UTF-8 become U+FFFD. An any arrives as decoded JSON without a notice, because
+//     workers do not know its original type. A task that ignores the error of a parameter's Get has
+//     a notice.
+//   - Shuffle and tables: a field that is not stored has content, the content of an any changes its
+//     type, or reading another type rounds a number or leaves a field zero.
+//   - Sort, OrderValues and joins: a marshaler decides the order or the match. A *big.Int sorts 10
+//     before 9, and a struct that embeds time.Time differs by zone. UUIDs are exempt, and in joins
+//     so are plain values such as netip.Addr.
+//   - OrderValues: a worker has registered the job without the submitter's order. Only the type by
+//     which values are ordered is compared, not the function.
+//   - Joins: pairs have matched on a key with a nil pointer or a null of database/sql.
+//   - Lookup: the keys have pointers or times, which a Go map may not find.
+//
+// # Files that disagree
+//
+// A job compares how the CSV, JSON Lines or Parquet files of a source fill each field. Values stay
+// as they are read, and the notice names a file of each kind. Only Parquet has the types of
+// columns. Types that give equal values do not disagree, such as int32 and double for an int, or
+// two units for a time.Time.
+//
+//	One file has  Another has                     Field                             Notice
+//	values        no such member, or only nulls   any that is not optional          absent
+//	values        only empty cells                the same, except strings          absent
+//	a decimal     a number or a string            an integer with a decimal tag     mixed
+//	an integer    a double, as in 1.234567e+06    string                            mixed
+//	a timestamp   another unit                    an integer without a unit's tag   mixed
+//	any type      another type                    any                               mixed
+//
+// # What an output loses
+//
+// Each of these is a notice, if a row has such a value.
+//
+//   - All layouts lose unexported fields, and the fields beside an embedded type with a marshaler.
+//     A time or []byte in an any becomes a string. sql.NullInt64 and similar types are written as
+//     structs, and a big.Rat as a fraction such as 617/50. Bytes with a decimal tag are not written
+//     as a decimal. Except in Parquet, an integer with a decimal tag is written, and read, without
+//     its point.
+//   - JSON Lines, and JSON in a column, lose the fields of embedded structs that have the same
+//     name, and bytes that are not UTF-8. A name that encoding/json rejects, such as "Price (€)",
+//     is replaced.
+//   - In CSV and lines, an empty *string looks like nil, and a string in an any may look like a
+//     number. In CSV, a row of only empty cells is not read back without KeepBlankRows, and []byte
+//     is written verbatim, but read as base64.
+//   - Parquet loses the nanoseconds of a time, unless its tag chooses a unit, and the unit of time
+//     in the tag of an integer or a time.Duration. An any is written as JSON, but read as the text
+//     of that JSON.
+//
+// # Where notices appear
+//
+//   - The job's log has them, and a table's Counters have all but those of the output. A split from
+//     the cache reports those of the job that mapped it. All, Lookup and Write log theirs to the
+//     task's log, or outside a task to slog.Default.
+//   - Await examines a successful job and its children, up to 64 jobs for at most two seconds, if
+//     the job's input or result contains a source or a table, or its result contains files.
+//   - `fanfold job show` lists those of the tasks that have finished. Like the dashboard, it also
+//     shows the notices and skipped records of up to 1,000 descendants, once their tables are
+//     complete. The first map-reduce among them can take a minute to appear, unless the job
+//     finishes sooner.
+//   - The problem DATA_NOTICES has those of a schedule's runs, except for ignored files and lines.
+//     A run counts until its jobs expire, or a later run for the same time succeeds. Runs before
+//     the last ten count while the tenth is retained. The search for them takes at most 1% of a
+//     core, so it lags by minutes among millions of jobs. A run of over 50,000 jobs or 800 MiB of
+//     results is reported as not examined.
 package notice
 
 import (
