@@ -54,6 +54,7 @@ var Bugs = []Bug{
 		Workload: "dag", Nemeses: []string{"kill-worker"}, Caught: []string{"S7"}},
 	{Name: "joinonce", Law: 5, About: "a duplicate result is counted twice by the fan-in",
 		Workload: "map-reduce", Nemeses: []string{"kill-leader"}, Caught: []string{"D1", "D3", "D5", "D7"}},
+	// Seed 1640179183 exposes it.
 	{Name: "lostrun", Law: 5, About: "a missing intermediate file is read as empty",
 		Workload: "files", Nemeses: []string{"kill-worker"}, Caught: []string{"D3"}},
 	{Name: "freeattempt", Law: 6, About: "a lease lost with its worker is not counted",
