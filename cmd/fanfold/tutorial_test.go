@@ -187,7 +187,8 @@ func overlayWith(t *testing.T, diff string) string {
 	dir := t.TempDir()
 	fixed, overlay := filepath.Join(dir, "orders.go"), filepath.Join(dir, "overlay.json")
 	doc := fmt.Sprintf(`{"Replace": {%q: %q}}`, path, fixed)
-	if err := errors.Join(os.WriteFile(fixed, []byte(code), 0o600), os.WriteFile(overlay, []byte(doc), 0o600)); err != nil {
+	err = errors.Join(os.WriteFile(fixed, []byte(code), 0o600), os.WriteFile(overlay, []byte(doc), 0o600))
+	if err != nil {
 		t.Fatal(err)
 	}
 	return overlay

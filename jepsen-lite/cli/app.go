@@ -23,7 +23,8 @@ func appCommand(prefix []string) *cobra.Command {
 	app := new(sandbox.Application)
 	c := sandbox.Config{App: app}
 	cmd := &cobra.Command{
-		Use: "app --worker COMMAND [--load COMMAND] [--check COMMAND]", Short: "Chaos-test your own application", Args: noCommand,
+		Use:   "app --worker COMMAND [--load COMMAND] [--check COMMAND]",
+		Short: "Chaos-test your own application", Args: noCommand,
 		Long: `Runs three nodes and several copies of your worker, and kills, freezes and redeploys both. It
 repeats, moves, stalls and kills each task and step, and withholds the acknowledgment of a
 submission. The verdict says what was covered, and what happened to the jobs that a failed check

@@ -189,7 +189,7 @@ func listCommand() *cobra.Command {
 				fmt.Fprintf(w, "  %-18s %s\n", n.Name, n.About)
 			}
 			if hidden > 0 {
-				fmt.Fprintf(w, "\n%d more faults need Go and a checkout of Fanfold. Run this command there to list them.\n",
+				fmt.Fprintf(w, "\n%d more faults need Go and a checkout of Fanfold, and are listed there.\n",
 					hidden)
 			}
 		},

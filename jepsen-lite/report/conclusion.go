@@ -97,7 +97,8 @@ func firstMessage(v evidence.Verdict, x *story.Explanation) string {
 	lines := strings.Split(strings.Join(v.Violations, "\n"), "\n")
 	i := 0
 	if x != nil && len(x.Named) > 0 {
-		i = max(0, slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, x.Named[0].Mention) }))
+		namesJob := func(line string) bool { return strings.Contains(line, x.Named[0].Mention) }
+		i = max(0, slices.IndexFunc(lines, namesJob))
 	}
 	return strings.TrimSpace(lines[i])
 }

@@ -75,7 +75,8 @@ func write(t *testing.T, r Run, e *evidence.Evidence) string {
 func TestWrite_SaysWhatWasBrokenAndShowsTheLogAroundIt(t *testing.T) {
 	page := writeBroken(t)
 	for _, want := range []string{
-		"the rule &#34;one lease at a time&#34; was violated: index 32", "seed 42", "go run ./jepsen-lite run --seed 42",
+		"the rule &#34;one lease at a time&#34; was violated: index 32",
+		"seed 42", "go run ./jepsen-lite run --seed 42",
 		`<tr class="here"><td class="n">32</td>`, // the entry itself
 		`<td class="n">26</td>`,                  // one before it
 		"SubmitJob", "key &#34;&lt;key&gt;&#34;", // the job's submission, far from the violation

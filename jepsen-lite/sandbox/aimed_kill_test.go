@@ -18,13 +18,17 @@ func TestVictims_AreOnlyProcessesThatMayDie(t *testing.T) {
 		want   []int
 	}{
 		{name: "a default name", want: []int{0}, change: func(*run, []aim.Session) {}},
-		{name: "another worker is fragile", want: []int{0}, change: func(_ *run, s []aim.Session) { s[1].Fragile = true }},
+		{name: "another worker is fragile", want: []int{0}, change: func(_ *run, s []aim.Session) {
+			s[1].Fragile = true
+		}},
 		{name: "it is fragile", change: func(_ *run, s []aim.Session) { s[0].Fragile = true }},
 		{name: "its second session is fragile", change: func(_ *run, s []aim.Session) {
 			s[1].Worker = s[0].Worker
 			s[1].Fragile = true
 		}},
-		{name: "a name of its own", want: []int{0, 1}, change: func(_ *run, s []aim.Session) { s[0].Worker = "mail-2" }},
+		{name: "a name of its own", want: []int{0, 1}, change: func(_ *run, s []aim.Session) {
+			s[0].Worker = "mail-2"
+		}},
 		{name: "a name of its own, and a fragile neighbor", change: func(_ *run, s []aim.Session) {
 			s[0].Worker = "mail"
 			s[1].Fragile = true

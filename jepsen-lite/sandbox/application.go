@@ -51,8 +51,8 @@ func (r *run) aimDir() aim.Dir { return aim.Dir(filepath.Join(r.Dir, "aim")) }
 // warnIfMissing does not end the run, because a worker or the load may still build the program.
 func (r *run) warnIfMissing(flag, line string) {
 	if program, missing := missingProgram(line); missing {
-		r.Note("Warning: %s starts with %s, which is missing or not executable. Unless that changes, the run will fail.",
-			flag, program)
+		r.Note("Warning: %s starts with %s, which is missing or not executable. "+
+			"Unless that changes, the run will fail.", flag, program)
 	}
 }
 

@@ -29,6 +29,8 @@ const (
 	maxSamples  = 15
 	longSample  = 500 * time.Millisecond
 	killTimeout = time.Second
+	// minUnsafe tells a lasting obstacle from a task that happens to have crashed before.
+	minUnsafe = 3
 	// refusalPause spares the leader a scan of all leases for each attempt.
 	refusalPause = 200 * time.Millisecond
 )
@@ -95,6 +97,7 @@ type target struct {
 	armed    bool // an attempt is waiting for its kill
 	done     bool
 	obstacle Obstacle // the latest that was recorded
+	unsafe   int      // kills that a fragile task has prevented
 }
 
 // killDelay returns when the middle fifth of the step begins, and false if the step is too short.
@@ -261,6 +264,9 @@ func (b outbox) killIfDue() {
 	if len(response.Killed) == 0 {
 		b.refused = time.Now()
 		if response.Fragile {
+			r.unsafe++
+		}
+		if response.Fragile && r.unsafe >= minUnsafe {
 			b.noteObstacle(r, Unsafe)
 		}
 		return

@@ -63,6 +63,8 @@ type session struct {
 	opened, closed uint64 // log indexes; closed is 0 while it is open
 	leases         map[fsm.Fence]bool
 	slots          map[string]uint32 // by queue; empty if the queues share them
+	stalled        []*attempt
+	heard          time.Time // its latest report
 }
 
 // differs reports whether two sessions are known to belong to different workers. One that has lost

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -120,7 +121,8 @@ func TestCount_LimitsTheRowsOfAFunction(t *testing.T) {
 
 func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 	release := func(s *script, f fsm.Fence) {
-		s.add(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{Fence: f.Proto()}}}, accepted)
+		task := &fsmpb.ReleaseTask{Fence: f.Proto()}
+		s.add(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: task}}, accepted)
 	}
 	lose := func(s *script, _ fsm.Fence) {
 		lost := &fsmpb.CloseSession{Session: 1, Lost: true}
@@ -162,6 +164,29 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 		}
 		if !slices.Equal(table.Events, want) || table.Total(Killed).Count != test.killed {
 			t.Errorf("%s: events %+v, killed %d", test.want, table.Events, table.Total(Killed).Count)
+		}
+	}
+}
+
+func TestCount_TellsOfAStalledAttemptThatDiedWithItsWorker(t *testing.T) {
+	for _, workedOn := range []bool{false, true} {
+		s := new(script)
+		s.open(1)
+		s.open(2)
+		stalled := s.grant(1)
+		release := &fsmpb.ReleaseTask{Fence: stalled.Proto()}
+		s.add(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: release}}, accepted)
+		s.step(s.grant(2), 1, "a", accepted)
+		if workedOn {
+			s.step(s.grant(1), 1, "b", accepted)
+			(*s)[len(*s)-1].AppendedAt = time.Time{}.Add(5 * time.Second)
+		}
+		lost := &fsmpb.CloseSession{Session: 1, Lost: true}
+		s.add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: lost}}, accepted)
+		table := s.countWith(Aimed{Evictions: map[fsm.Fence]story.Kind{stalled: story.Interruption}})
+		died := func(e story.Event) bool { return e.Kind == story.LostStall && e.Step == "a" }
+		if slices.ContainsFunc(table.Events, died) == workedOn {
+			t.Errorf("the worker has worked on: %v, events: %+v", workedOn, table.Events)
 		}
 	}
 }

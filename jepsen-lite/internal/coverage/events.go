@@ -3,6 +3,7 @@ package coverage
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
@@ -31,6 +32,7 @@ type Kill struct {
 // cut is the loss of an attempt's lease.
 type cut struct {
 	story.Event
+	at       time.Time
 	order    int  // of the attempt
 	resolved bool // Step is known
 	aimed    bool // a kill that has hit the step that it was meant for
@@ -42,6 +44,7 @@ func (c *counter) addCut(a *attempt, kind story.Kind) {
 		return
 	}
 	a.cut = &cut{Event: story.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
+	a.cut.at = c.entry.AppendedAt
 	c.cuts = append(c.cuts, a.cut)
 	c.unresolved[a.Task] = append(c.unresolved[a.Task], a.cut)
 	c.lastCut[a.Task] = a.cut
@@ -60,6 +63,9 @@ func (c *counter) release(a *attempt, unstarted bool) {
 		return
 	}
 	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], story.Released))
+	if s := c.sessions[a.Session]; s != nil && a.cut != nil && a.cut.Kind != story.Released {
+		s.stalled = append(s.stalled, a)
+	}
 }
 
 // lose cuts the attempts of a session that has closed.
@@ -70,6 +76,9 @@ func (c *counter) lose(id uint64, s *session, lost bool) {
 	}
 	if slices.ContainsFunc(c.aimed.Kills, func(k Kill) bool { return slices.Contains(k.Sessions, id) }) {
 		kind = story.Kill
+	}
+	if lost {
+		c.loseStalled(s)
 	}
 	var attempts []*attempt
 	for fence := range s.leases {
@@ -87,8 +96,31 @@ func (c *counter) lose(id uint64, s *session, lost bool) {
 	}
 }
 
+// loseStalled tells of the stalled attempts that may have died with their worker. They hold no lease,
+// and an interrupted one never reports, so the log shows only that the worker fell silent soon after.
+func (c *counter) loseStalled(s *session) {
+	const runTime, lateStall = time.Second, 3 * time.Second
+	for _, a := range s.stalled {
+		if a.cut == nil {
+			continue // it has reported
+		}
+		end := a.cut.at.Add(runTime)
+		if a.cut.Kind == story.LateStall {
+			end = end.Add(lateStall)
+		}
+		if s.heard.Before(end) && c.entry.AppendedAt.Before(end.Add(s.ttl)) {
+			lost := *a.cut
+			lost.Kind = story.LostStall
+			c.cuts = append(c.cuts, &lost)
+		}
+	}
+}
+
 // resolve notes that an attempt has reported a step, which is "" for anything but a function's step.
 func (c *counter) resolve(a *attempt, step string) {
+	if s := c.sessions[a.Session]; s != nil {
+		s.heard = c.entry.AppendedAt
+	}
 	if own := a.cut; own != nil {
 		a.cut = nil
 		own.Step = step

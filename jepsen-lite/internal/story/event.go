@@ -21,6 +21,7 @@ const (
 	Interruption Kind = "interruption" // likewise, and its context was canceled
 	Kill         Kind = "kill"         // its worker was killed by an aimed fault
 	Lost         Kind = "lost worker"  // its worker was lost by a random fault, and never reported
+	LostStall    Kind = "lost stall"   // the worker of an attempt without a lease was lost before it reported
 	Frozen       Kind = "freeze"       // its worker was lost, and reported later
 	Released     Kind = "release"      // its worker gave it up
 	Move         Kind = "move"         // it ran in another process than the job's previous step
@@ -69,6 +70,8 @@ func (e Event) sentence(name string) string {
 		return "its worker was killed during " + name + again
 	case Lost:
 		return "its worker was killed or frozen during " + name + again
+	case LostStall:
+		return "the worker of that stalled attempt was then killed or frozen, perhaps in the middle of " + name
 	case Frozen:
 		return "its worker stalled during " + name + ", and finished it after losing the lease" + again
 	case Released:
@@ -128,7 +131,7 @@ type remedy struct {
 
 var remedies = []remedy{{
 	fault: "kill",
-	kinds: []Kind{Kill, Lost},
+	kinds: []Kind{Kill, Lost, LostStall},
 	text: "A killed process runs no cleanup, so the next attempt must finish the half-done work: let a lock " +
 		"expire and wait while it is taken (sdk.Snooze), mark work as done last, and give each effect an " +
 		"idempotency key.",
