@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -27,6 +26,9 @@ type Conclusion struct {
 	Figures  []Figure
 	NotTried string // for a pass: what this kind of run never tests
 }
+
+// checkID is the ID of the rule that the user's check succeeds.
+const checkID = "Y4"
 
 // maxQuoted limits the message that the verdict's line quotes.
 const maxQuoted = 200
@@ -94,13 +96,11 @@ func Conclude(r Run) Conclusion {
 // firstMessage returns the line of a violation that names a job, or else its first line. The first
 // lines of a test runner say nothing.
 func firstMessage(v evidence.Verdict, x *story.Explanation) string {
-	lines := strings.Split(strings.Join(v.Violations, "\n"), "\n")
-	i := 0
-	if x != nil && len(x.Named) > 0 {
-		namesJob := func(line string) bool { return strings.Contains(line, x.Named[0].Mention) }
-		i = max(0, slices.IndexFunc(lines, namesJob))
+	first, _, _ := strings.Cut(strings.Join(v.Violations, "\n"), "\n")
+	if v.ID == checkID && x != nil && len(x.Named) > 0 {
+		return cmp.Or(x.Named[0].Line, first)
 	}
-	return strings.TrimSpace(lines[i])
+	return strings.TrimSpace(first)
 }
 
 // PrintVerdict writes the violations of a run and then its verdict, so that the verdict stays on the

@@ -4,6 +4,8 @@ package sandbox
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -21,5 +23,15 @@ func TestAwaitWorker_HintsOnceAndKeepsWaiting(t *testing.T) {
 				t.Errorf("a worker that needs %v: error %v, notes %q", startup, err, &notes)
 			}
 		})
+	}
+}
+
+func TestTail_KeepsMostOfALongLine(t *testing.T) {
+	c := &command{log: filepath.Join(t.TempDir(), "log")}
+	if err := os.WriteFile(c.log, []byte(strings.Repeat("205 ", 100)+"\nexit status 1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.tail(40); got != strings.Repeat("205 ", 6)+"\nexit status 1" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -92,16 +92,18 @@ func (c *command) failure() string {
 	return fmt.Sprintf("%s ended with %v: %s", c.name, c.cmd.ProcessState, c.tail(outputTail))
 }
 
-// tail returns at most the last n bytes of the output. It starts at a line if it can, because half
-// of a number would name another job.
+// tail returns at most the last n bytes of the output. It starts at a line, or at a word if that line
+// is long, because half of a number would name another job.
 func (c *command) tail(n int) string {
 	output, _ := os.ReadFile(c.log)
 	text := strings.TrimSpace(string(output))
 	if len(text) > n {
 		text = text[len(text)-n:]
-		if _, lines, found := strings.Cut(text, "\n"); found {
-			text = lines
+		start := strings.IndexByte(text[:n/4], '\n')
+		if start < 0 {
+			start = strings.IndexAny(text[:n/4], " ,")
 		}
+		text = text[start+1:]
 	}
 	return strings.ToValidUTF8(text, "")
 }

@@ -12,8 +12,9 @@ import (
 
 // A check's output is free text, in which most numbers are not jobs. If the inputs are 1 to 250,
 // every number in "3 of 250 orders are wrong: order 205 has balance 90" is some job's input. Telling
-// the faults of the wrong job would mislead, so a number counts only after a noun, and in each line
-// only after one noun. The output repeats the words that it has taken for a job.
+// the faults of the wrong job would mislead. So each mention has a rank, and only those of the highest
+// rank count. The output repeats the words that it has taken for a job, and unless it is sure, adds
+// the faults of all jobs.
 
 const (
 	// maxSharers is how many jobs of one workflow may have a value that still identifies them. It
@@ -23,12 +24,22 @@ const (
 	maxWords = 6
 )
 
+// rank says how likely some words are to name a job.
+type rank int
+
+const (
+	guess   rank = iota // a number after any noun, or an ordinary word that an input has
+	likely              // a number after a noun such as "order", or a value that many jobs share
+	certain             // an ID, a key, or a value that identifies a job
+)
+
 // mention is a place in a text that names jobs.
 type mention struct {
-	at    int
-	words string
-	jobs  []fsm.JobID
-	weak  bool // a number whose noun is no field of an input
+	at          int
+	words, line string
+	noun        string // before a number, normalized
+	jobs        []fsm.JobID
+	rank        rank
 }
 
 // holder is a job that has a value in its key or input.
@@ -40,9 +51,10 @@ type holder struct {
 
 // index finds jobs by the values in their keys and inputs.
 type index struct {
-	jobs    []Job
-	holders map[string][]holder
-	fields  map[string]bool // of inputs, with numbers as their values
+	jobs     []Job
+	holders  map[string][]holder
+	fields   map[string]bool // of inputs, with numbers as their values
+	prefixes map[string]bool // of keys such as order/205
 }
 
 var (
@@ -55,6 +67,7 @@ var (
 
 func newIndex(jobs []Job) *index {
 	x := &index{jobs: jobs, holders: map[string][]holder{}, fields: map[string]bool{}}
+	x.prefixes = map[string]bool{}
 	for _, j := range jobs {
 		x.add(j, "", j.Key)
 		eachValue(j.Input, func(field, value string) { x.add(j, field, value) })
@@ -73,6 +86,7 @@ func (x *index) add(j Job, field, value string) {
 	parts := numbered.FindStringSubmatch(value)
 	if parts != nil {
 		h.field = normalize(parts[1])
+		x.prefixes[h.field] = true
 		x.holders[parts[2]] = append(x.holders[parts[2]], h)
 	}
 	if field != "" && number.MatchString(value) {
@@ -152,42 +166,66 @@ func (x *index) find(field, value string) []fsm.JobID {
 	return slices.Compact(all)
 }
 
+// passing matches a line of a verbose check that reports a correct job.
+var (
+	passing = regexp.MustCompile(`(?i)^\W*(?:ok|pass(?:ed)?)\b|\b(?:ok|pass(?:ed)?|correct|fine)\W*$`)
+	denial  = regexp.MustCompile(`(?i)\b(?:not|never|want|expected|but|should)\b`)
+)
+
 // mentions returns the places in a check's output that name jobs, in their order.
-func (x *index) mentions(text string) []mention {
-	all := idMentions(x.jobs, text)
-	offset := 0
+func (x *index) mentions(text string) (all []mention) {
+	known := byID(x.jobs)
+	best := guess
 	for line := range strings.Lines(text) {
-		found := x.stringMentions(line)
-		if len(found) == 0 && !jobID.MatchString(line) {
-			found = x.numberMentions(line)
+		line = strings.TrimSpace(line)
+		if passing.MatchString(line) && !denial.MatchString(line) {
+			continue
 		}
+		found := slices.Concat(idMentions(known, line), x.stringMentions(line), x.numberMentions(line))
+		slices.SortStableFunc(found, func(a, b mention) int { return cmp.Compare(a.at, b.at) })
 		for _, m := range found {
-			m.at += offset
+			m.line = line
+			best = max(best, m.rank)
 			all = append(all, m)
 		}
-		offset += len(line)
 	}
-	if slices.ContainsFunc(all, func(m mention) bool { return !m.weak }) {
-		all = slices.DeleteFunc(all, func(m mention) bool { return m.weak })
+	return slices.DeleteFunc(all, func(m mention) bool { return m.rank < best })
+}
+
+// areSure reports whether mentions can stand alone. With several nouns, or with most of the jobs,
+// some of them are probably not the wrong jobs.
+func areSure(mentions []mention, jobs int) bool {
+	const few = 20
+	named := map[fsm.JobID]bool{}
+	for _, m := range mentions {
+		if m.rank == guess || m.noun != mentions[0].noun {
+			return false
+		}
+		named[m.jobs[0]] = true
 	}
-	slices.SortStableFunc(all, func(a, b mention) int { return cmp.Compare(a.at, b.at) })
-	return all
+	return len(named) <= max(few, jobs/2)
 }
 
 var jobID = regexp.MustCompile(`[0-7][0-9A-HJKMNP-TV-Z]{25}`)
 
-func idMentions(jobs []Job, text string) (all []mention) {
+func byID(jobs []Job) map[string]fsm.JobID {
 	known := map[string]fsm.JobID{}
 	for _, j := range jobs {
 		known[j.ID.String()] = j.ID
 	}
+	return known
+}
+
+func idMentions(known map[string]fsm.JobID, text string) (all []mention) {
 	for _, span := range jobID.FindAllStringIndex(text, -1) {
 		if id, ok := known[text[span[0]:span[1]]]; ok {
-			all = append(all, mention{at: span[0], words: "job " + id.String(), jobs: []fsm.JobID{id}})
+			all = append(all, mention{at: span[0], words: "job " + id.String(), jobs: []fsm.JobID{id}, rank: certain})
 		}
 	}
 	return all
 }
+
+var ordinaryWord = regexp.MustCompile(`^\p{Ll}+$`)
 
 // stringMentions finds the keys and the strings of inputs that a line has as whole words.
 func (x *index) stringMentions(line string) (all []mention) {
@@ -204,7 +242,11 @@ func (x *index) stringMentions(line string) (all []mention) {
 				continue
 			}
 			if jobs := x.find(field, value); len(jobs) > 0 {
-				all = append(all, mention{at: spans[i][0], words: line[spans[i][0]:spans[i+n-1][1]], jobs: jobs})
+				m := mention{at: spans[i][0], words: line[spans[i][0]:spans[i+n-1][1]], jobs: jobs, rank: certain}
+				if ordinaryWord.MatchString(value) {
+					m.rank = guess
+				}
+				all = append(all, m)
 				i += n - 1
 				break
 			}
@@ -219,33 +261,46 @@ type labeled struct {
 	noun, value string
 }
 
-// numberMentions finds the numbers after one noun of a line: the first that is a field of an input,
-// or else the first of all.
+// subjects are nouns that usually come before the number of a job's subject.
+var subjects = strings.Fields(`account booking customer id invoice item job member message order payment record request
+	subscription ticket user`)
+
+// numberMentions finds the numbers of a line that some job has. Of mere guesses, it takes only those
+// after the first noun, since a line tends to start with its subject.
 func (x *index) numberMentions(line string) (all []mention) {
-	numbers := labeledNumbers(line)
-	numbers = slices.DeleteFunc(numbers, func(n labeled) bool { return len(x.find(normalize(n.noun), n.value)) == 0 })
-	if len(numbers) == 0 {
-		return nil
-	}
-	first := max(0, slices.IndexFunc(numbers, func(n labeled) bool { return x.fields[normalize(n.noun)] }))
-	field := normalize(numbers[first].noun)
-	for _, n := range numbers {
-		if normalize(n.noun) == field {
-			words := strings.TrimSpace(n.noun + " " + n.value)
-			all = append(all, mention{at: n.at, words: words, jobs: x.find(field, n.value), weak: !x.fields[field]})
+	for _, n := range labeledNumbers(line) {
+		noun := normalize(n.noun)
+		m := mention{at: n.at, noun: noun, jobs: x.find(noun, n.value)}
+		m.words = strings.TrimSpace(strings.TrimSuffix(n.noun, "s") + " " + n.value)
+		switch {
+		case len(m.jobs) == 0:
+			continue
+		case x.fields[noun] && len(m.jobs) <= maxSharers:
+			m.rank = certain
+		case x.fields[noun] || x.prefixes[noun] || slices.Contains(subjects, noun):
+			m.rank = likely
+		case len(all) > 0 && all[0].noun != noun:
+			continue
 		}
+		all = append(all, m)
+	}
+	// In "order 205: amount 14", the amount belongs to that order, although another may have it too.
+	isSubject := func(m mention) bool { return slices.Contains(subjects, m.noun) }
+	if slices.ContainsFunc(all, func(m mention) bool { return isSubject(m) && m.rank == certain }) {
+		return slices.DeleteFunc(all, func(m mention) bool { return !isSubject(m) })
 	}
 	return all
 }
 
 var (
 	// counted matches what follows a number that is a count or a measure.
-	counted = regexp.MustCompile(`^(?:%| (?:times|of \d|out of|ms\b|seconds))`)
+	counted = regexp.MustCompile(`^(?:%| [!=<>]=? | (?:times|of \d|out of|ms\b|seconds))`)
 	// listed matches what separates the numbers of a list.
 	listed = regexp.MustCompile(`^(?:,? and |, ?| )$`)
 	// attached matches what separates a noun from its number, as in `order #5` or `"orders": [5`.
 	attached   = regexp.MustCompile(`^["']? ?[:=]? ?[#\[({"']{0,2}$`)
 	sourceLine = regexp.MustCompile(`\.(?:go|py|rb|[cm]?[jt]s|cs|sh):\d`)
+	encoding   = regexp.MustCompile(`(?i)^(?:utf|sha|base|u?int|float|http)-?\d+$`)
 	// heading matches what follows a number that starts a line and names its subject.
 	heading = regexp.MustCompile(`^(?::|\s*$|\t)`)
 )
@@ -263,7 +318,7 @@ func labeledNumbers(line string) (all []labeled) {
 		case parts != nil:
 			n.noun = parts[1]
 			n.value = parts[2]
-			accepted = !sourceLine.MatchString(text)
+			accepted = !sourceLine.MatchString(text) && !encoding.MatchString(text)
 		case !number.MatchString(text) || counted.MatchString(rest):
 		case listEnd >= 0 && listed.MatchString(line[listEnd:span[0]]):
 			n.noun = all[len(all)-1].noun
@@ -277,7 +332,9 @@ func labeledNumbers(line string) (all []labeled) {
 			// In "wrong: 3 orders", the number is a count. In "charged twice: 3, 7", it is not.
 			introduced := strings.Contains(separator, ":")
 			isNoun := !isFiller(previous) && (introduced || !isParticiple(previous))
-			accepted = isNoun && attached.MatchString(separator) && !(introduced && startsWithWord(rest))
+			// So is that of "orders=40".
+			isCount := introduced && startsWithWord(rest) || separator == "=" && strings.HasSuffix(previous, "s")
+			accepted = isNoun && attached.MatchString(separator) && !isCount
 		}
 		if accepted {
 			all = append(all, n)
@@ -297,9 +354,9 @@ func startsWithWord(text string) bool {
 }
 
 // fillers are the words after which a number is a count or an amount.
-var fillers = strings.Fields(`a after all an and are at be but by code count error errors exit expect fail first found
-	from got had has have in is last least line more most not of only or port saw sent status than the to total
-	want was were with`)
+var fillers = strings.Fields(`a actual after all an and are at attempt be but by code count duplicates error errors exit
+	expect fail failures first found from got had has have in is last least line more most not of only or port run saw
+	sent status than the to total want was were with`)
 
 // figure matches a number, a decimal or a time of day.
 var figure = regexp.MustCompile(`^[\d.:]+$`)

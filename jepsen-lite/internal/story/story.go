@@ -45,7 +45,7 @@ func NewBook(jobs []Job, events []Event) *Book {
 // Explanation is what a failed run says about its faults.
 type Explanation struct {
 	Named  []History // of the jobs that the violations mention
-	ByTask []string  // the faults of each task, unless the named jobs have all met more than moves
+	ByTask []string  // the faults of each task, unless the named jobs tell enough
 	Fixes  []Fix
 }
 
@@ -53,6 +53,7 @@ type Explanation struct {
 type History struct {
 	Job
 	Mention   string // the words that name the job
+	Line      string // of the check's output, with the mention
 	Sentences []string
 }
 
@@ -66,12 +67,12 @@ type Fix struct {
 // output, or by ID in the other violations.
 func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 	mentions := newIndex(b.jobs).mentions(checkOutput)
-	mentions = append(mentions, idMentions(b.jobs, strings.Join(violations, "\n"))...)
+	unexplained := !areSure(mentions, len(b.jobs))
+	mentions = append(mentions, idMentions(byID(b.jobs), strings.Join(violations, "\n"))...)
 	x := new(Explanation)
 	var met [][]Event // by each job of x.Named
 	told := map[fsm.JobID]bool{}
 	count := 0
-	unexplained := false
 	for _, m := range mentions {
 		jobs := slices.DeleteFunc(b.outermost(m.jobs), func(id fsm.JobID) bool { return told[id] })
 		if len(jobs) == 0 {
@@ -86,9 +87,12 @@ func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 		unexplained = unexplained || weight(events[jobs[0]]) == 0
 		for _, id := range jobs[:min(len(jobs), maxJobs)] {
 			told[id] = true
+			if len(events[id]) == 0 && weight(events[jobs[0]]) > 0 {
+				continue // another job of the same subject has the story
+			}
 			met = append(met, events[id])
-			history := History{Job: b.byID[id], Mention: m.words, Sentences: sentences(events[id])}
-			killed := slices.ContainsFunc(events[id], func(e Event) bool { return e.Kind == Kill })
+			history := History{Job: b.byID[id], Mention: m.words, Line: m.line, Sentences: sentences(events[id])}
+			killed := slices.ContainsFunc(events[id], func(e Event) bool { return e.Kind == Kill || e.Kind == Lost })
 			if killed && history.Unfinished {
 				history.Sentences = append(history.Sentences,
 					"it had not finished when the check ran; if it waits for a lock to expire, increase --settle")

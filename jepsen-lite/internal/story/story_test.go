@@ -43,6 +43,13 @@ func TestExplain_FindsOnlyTheJobsThatAreNamed(t *testing.T) {
 		{numbers, "job " + id(4).String() + " wrote row 8", []int{4}},
 		{numbers, "wrong: 3 orders; the total is 100, not 120", nil},
 		{numbers, "expected 200 mails, got 203 (1.5%)", nil},
+		{numbers, "order 10: ok\norder 11: lost\nPASS order 12\norder 13 is not ok", []int{11, 13}},
+		{numbers, "customer 17 was charged twice for order 205", []int{17, 205}},
+		{numbers, "Jan 2 09:45:01 attempt 2: order 205 is missing\nTests run: 5\nstock: 7", []int{205}},
+		{numbers, "charges=41 orders=40\nAssertionError: 41 != 40\nutf8 error\nduplicates: 3", nil},
+		{append(orders("", "N"), Job{ID: id(250), Input: `{"note":"mail"}`}), "order 205: no mail", []int{205}},
+		{objects, "qty 2 shipped, want 1 (order 205)", []int{205}},
+		{orders("", `{"order":N,"amount":N}`), "amount 14 was charged twice for order 205", []int{205}},
 		{numbers, "", nil},
 		{objects, "warehouse 3 lacks order 41", []int{41}},
 		{objects, "user12@example.com got 2 mails.", []int{12}},
@@ -89,7 +96,7 @@ func TestExplain_TellsTheFaultsOfAJobAndItsChildren(t *testing.T) {
 	}
 
 	want = []string{"`pay`: 1 kill, 1 stall, 1 move", "`refund`: 1 repeat"}
-	for _, output := range []string{"the total is wrong", "order 7 is wrong"} {
+	for _, output := range []string{"the total is wrong", "order 7 is wrong", "balance 5, want 9"} {
 		if x := book.Explain(output, nil); !slices.Equal(x.ByTask, want) || len(x.Fixes) != 4 {
 			t.Errorf("%s: by task: %q, fixes: %q", output, x.ByTask, faults(x))
 		}
