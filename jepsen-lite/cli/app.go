@@ -34,11 +34,11 @@ directory FANFOLD_CHAOS_DIR.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case strings.TrimSpace(app.Worker) == "":
-				return errors.New("--worker is required: the command that runs your worker")
+				return &Error{CodeUsage, errors.New("--worker is required: the command that runs your worker")}
 			case app.Workers < 1 || app.Workers > maxAppWorkers:
-				return fmt.Errorf("invalid --workers %d: use 1 to %d", app.Workers, maxAppWorkers)
+				return &Error{CodeUsage, fmt.Errorf("invalid --workers %d: use 1 to %d", app.Workers, maxAppWorkers)}
 			case app.Time <= 0 || app.Settle < 0:
-				return errors.New("--time must be positive, and --settle must not be negative")
+				return &Error{CodeUsage, errors.New("--time must be positive, and --settle must not be negative")}
 			}
 			c.Seed = cmp.Or(c.Seed, 1+rand.Uint64N(1<<32))
 			app.Again = fmt.Sprintf("%s app%s --seed %d", use(prefix), givenFlags(cmd), c.Seed)

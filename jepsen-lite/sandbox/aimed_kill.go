@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"encoding/json"
 	"net"
 	"regexp"
@@ -17,6 +18,8 @@ import (
 const (
 	// killPause leaves the workers time for the other faults.
 	killPause = time.Second
+	// extraKillPause gives the first kill of each step precedence over the further ones.
+	extraKillPause = 3 * time.Second
 	// maxKillTries limits the kills at a step whose result keeps arriving first.
 	maxKillTries = 3
 	// maxMisses ends all kills, for workers that a signal does not reach, as in `docker run`.
@@ -33,7 +36,7 @@ type killer struct {
 	run      *run
 	listener net.Listener
 	done     chan struct{}
-	steps    map[string]map[string]*killedStep // by task and step
+	steps    map[taskPhase]map[string]*killedStep // by step
 
 	misses int
 
@@ -43,13 +46,21 @@ type killer struct {
 	err    error // of a restart
 }
 
+type taskPhase struct {
+	task  string
+	phase int
+}
+
+func phaseOf(q aim.KillRequest) taskPhase { return taskPhase{q.Task, q.Phase} }
+
 type killedStep struct {
 	tries int
 	hit   bool
 }
 
 func (r *run) startKiller(listener net.Listener) *killer {
-	k := &killer{run: r, listener: listener, done: make(chan struct{}), steps: map[string]map[string]*killedStep{}}
+	k := &killer{run: r, listener: listener, done: make(chan struct{})}
+	k.steps = map[taskPhase]map[string]*killedStep{}
 	go func() {
 		defer close(k.done)
 		for k.err == nil {
@@ -77,14 +88,17 @@ func (k *killer) serve(conn net.Conn) {
 		return
 	}
 	respond := func(response aim.KillResponse) { _ = json.NewEncoder(conn).Encode(response) }
-	step := k.steps[q.Task][q.Step]
+	step := k.steps[phaseOf(q)][q.Step]
 	switch {
 	case q.Missed && step != nil:
 		step.hit = false
-		k.misses++
+		if q.Phase == 0 { // a late kill often misses
+			k.misses++
+		}
 	case q.Missed:
 	case !k.wants(q):
 		respond(aim.KillResponse{Done: true})
+	case q.Phase > 0 && time.Since(k.latest) < extraKillPause:
 	case time.Since(k.latest) >= killPause && k.run.workersMu.TryLock():
 		defer k.run.workersMu.Unlock()
 		k.kill(q, respond)
@@ -96,10 +110,10 @@ func (k *killer) wants(q aim.KillRequest) bool {
 	if k.misses >= maxMisses {
 		return false
 	}
-	if step := k.steps[q.Task][q.Step]; step != nil {
+	if step := k.steps[phaseOf(q)][q.Step]; step != nil {
 		return !step.hit && step.tries < maxKillTries
 	}
-	return len(k.steps[q.Task]) < maxKilledSteps
+	return len(k.steps[phaseOf(q)]) < maxKilledSteps
 }
 
 // kill responds before it restarts the workers, because the leader goes on dispatching to them
@@ -111,21 +125,24 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 		respond(aim.KillResponse{Fragile: fragile})
 		return
 	}
+	identified := slices.ContainsFunc(q.Sessions, func(s aim.Session) bool {
+		return s.ID == q.Session && r.owner(s, processGroup) >= 0
+	})
 	for _, i := range victims {
 		r.workers[i].signal(signalKill)
 	}
 	k.latest = time.Now()
 	inTime := k.latest.Before(q.Before) // on a busy machine, this process may have had to wait
-	respond(aim.KillResponse{Killed: sessions, Done: inTime})
+	respond(aim.KillResponse{Killed: sessions, Done: inTime, Identified: identified})
 
-	if k.steps[q.Task] == nil {
-		k.steps[q.Task] = map[string]*killedStep{}
+	phase := phaseOf(q)
+	if k.steps[phase] == nil {
+		k.steps[phase] = map[string]*killedStep{}
 	}
-	if k.steps[q.Task][q.Step] == nil {
-		k.steps[q.Task][q.Step] = new(killedStep)
-	}
-	k.steps[q.Task][q.Step].tries++
-	k.steps[q.Task][q.Step].hit = inTime
+	step := cmp.Or(k.steps[phase][q.Step], new(killedStep))
+	k.steps[phase][q.Step] = step
+	step.tries++
+	step.hit = inTime
 	kill := coverage.Kill{Sessions: sessions}
 	if inTime {
 		kill.Fence = q.Fence
@@ -147,34 +164,42 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 		Effect: "restarted after SIGKILL during " + row.Name(),
 	}
 	k.faults = append(k.faults, fault)
-	r.Note("%6.1fs  %s %s during %q", fault.Begin.Seconds(), killFault, fault.Target, row.Name())
+	why := ""
+	if !identified {
+		why = " (all, since the worker's name does not end in its PID)"
+	}
+	r.Note("%6.1fs  %s %s during %q%s", fault.Begin.Seconds(), killFault, fault.Target, row.Name(), why)
 }
 
 // trailingPID matches the end of a worker's default name, in every SDK.
 var trailingPID = regexp.MustCompile(`-(\d+)$`)
 
+// These owners of a session are not workers.
+const unknown, load = -1, -2
+
+// owner returns the index of the worker whose process has a session.
+func (r *run) owner(s aim.Session, groupOf func(pid int) int) int {
+	match := trailingPID.FindStringSubmatch(s.Worker)
+	if match == nil {
+		return unknown
+	}
+	pid, _ := strconv.Atoi(match[1])
+	group := groupOf(pid)
+	if r.load != nil && group == r.load.pid {
+		return load
+	}
+	return slices.IndexFunc(r.workers, func(w *command) bool { return w.pid == group })
+}
+
 // victims returns the workers to kill for a request, and their sessions. It returns none if the
 // kill has to wait. If the session's name does not reveal its process, it returns all workers.
 // groupOf returns the process group of a process, or 0. Precondition: workersMu is held.
 func (r *run) victims(q aim.KillRequest, groupOf func(pid int) int) (workers []int, sessions []uint64, fragile bool) {
-	const unknown, load = -1, -2
-	owner := func(s aim.Session) int {
-		match := trailingPID.FindStringSubmatch(s.Worker)
-		if match == nil {
-			return unknown
-		}
-		pid, _ := strconv.Atoi(match[1])
-		group := groupOf(pid)
-		if r.load != nil && group == r.load.pid {
-			return load
-		}
-		return slices.IndexFunc(r.workers, func(w *command) bool { return w.pid == group })
-	}
 	target := slices.IndexFunc(q.Sessions, func(s aim.Session) bool { return s.ID == q.Session })
 	if target < 0 || !q.Sessions[target].Connected {
 		return nil, nil, false
 	}
-	victim := owner(q.Sessions[target])
+	victim := r.owner(q.Sessions[target], groupOf)
 	awake := 0
 	for i, w := range r.workers {
 		chosen := victim == unknown || victim == i
@@ -191,7 +216,7 @@ func (r *run) victims(q aim.KillRequest, groupOf func(pid int) int) (workers []i
 	}
 	connected := 0
 	for _, s := range q.Sessions {
-		process := owner(s)
+		process := r.owner(s, groupOf)
 		if s.Connected && process != load {
 			connected++
 		}

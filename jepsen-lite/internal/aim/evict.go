@@ -110,6 +110,7 @@ func (b outbox) scheduleWakeUp() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	session := b.stream.Session()
+	remember(b.streams, session, b.stream)
 	if timer := b.wakeUps[session]; timer != nil {
 		timer.Stop()
 	}

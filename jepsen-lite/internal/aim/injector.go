@@ -1,8 +1,8 @@
 // Package aim injects the faults of `fanfold chaos app` that are aimed at one step or submission,
 // which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
 //
-// Each fault is one that a slow network or a frozen or crashed process can cause. A kill counts as a
-// crash, and the others count as nothing.
+// Each fault is one that a slow network or a frozen or crashed process can cause. None counts as an
+// attempt.
 package aim
 
 import (
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -50,9 +51,10 @@ type Injector struct {
 	// For kills; see kill.go.
 	targets   map[start]*target
 	running   map[fsm.Fence]*running
-	doomed    map[fsm.Fence]*running // at most one for each target
-	disturbed map[fsm.TaskRef]bool   // until the next grant
-	refused   time.Time              // when a kill last had to wait
+	doomed    map[fsm.Fence]*running    // at most one for each target
+	disturbed map[fsm.TaskRef]bool      // until the next grant
+	streams   map[uint64]*engine.Stream // the latest of each session
+	refused   time.Time                 // when a kill last had to wait
 }
 
 // NewInjector returns an injector that follows the plan in dir.
@@ -72,6 +74,7 @@ func NewInjector(dir Dir) *Injector {
 		targets:     map[start]*target{},
 		running:     map[fsm.Fence]*running{},
 		doomed:      map[fsm.Fence]*running{},
+		streams:     map[uint64]*engine.Stream{},
 		disturbed:   map[fsm.TaskRef]bool{},
 	}
 }

@@ -1,6 +1,7 @@
 package aim
 
 import (
+	"context"
 	"encoding/json"
 	"net"
 	"slices"
@@ -9,18 +10,31 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
-// A worker is killed once in the middle of each task, and of each step of a function. Only the
-// leader knows when a step starts, and only the run owns the processes. So the leader measures how
-// long a step takes, waits for half of that in a later attempt, and asks the run for the kill.
+// A worker is killed in the middle of each task, and of each step of a function. Only the leader
+// knows when a step starts, and only the run owns the processes. So the leader measures how long a
+// step takes, waits for a share of that in a later attempt, and asks the run for the kill.
 //
-// Unlike the other faults, a kill counts: as a crash of every task that the process holds. The
-// leader therefore marks the sessions that hold a task which might not survive.
+// The random faults can crash a long task twice, so a third crash would fail a correct application.
+// The leader therefore releases the tasks of a killed worker before its session ends. A failover can
+// prevent that, so it also marks the sessions that hold a task which might not survive a crash.
+
+// phases are the shares of a step's duration after which a kill is due. It must come within
+// phaseLength. A lock may be held during only a part of a step, so one that is long enough to tell
+// the parts apart is also killed late and early.
+var phases = []float64{0.4, 0.7, 0.1}
+
+const phaseLength = 0.2
 
 const (
 	// minKillable is the shortest step that can be hit. The measure includes a round trip.
 	minKillable = 10 * time.Millisecond
+	minPhased   = 50 * time.Millisecond
+	// releaseDelay lets the leader notice that a killed worker has gone, or it might dispatch the tasks
+	// to it again. The session lasts for at least a second.
+	releaseDelay = 200 * time.Millisecond
 	// maxKillDelay limits the wait for the middle of a long step, or of one that has never finished.
 	maxKillDelay = 5 * time.Second
 	// A step's duration comes from its latest runs. One run is enough if it was as long as longSample,
@@ -38,6 +52,7 @@ const (
 // KillRequest asks the run to kill the process that runs an attempt.
 type KillRequest struct {
 	Task, Step string // Step is "" unless the task is a function
+	Phase      int    // 0 for the middle of the step
 	// Missed reports that the attempt's result was on its way when its worker was killed. Such a
 	// request has no further fields.
 	Missed bool
@@ -59,9 +74,10 @@ type Session struct {
 
 // KillResponse has no sessions if nothing was killed.
 type KillResponse struct {
-	Killed  []uint64 // sessions
-	Done    bool     // the step needs no further kill
-	Fragile bool     // the process holds a task that might not survive
+	Killed     []uint64 // sessions
+	Done       bool     // the phase needs no further kill
+	Fragile    bool     // the process holds a task that might not survive
+	Identified bool     // the sessions are known to belong to the killed processes
 }
 
 // Obstacle is a reason why a step was not killed.
@@ -94,23 +110,40 @@ type start struct{ task, entry string }
 type target struct {
 	step     string
 	samples  []time.Duration
-	armed    bool // an attempt is waiting for its kill
-	done     bool
+	armed    bool     // an attempt is waiting for its kill
+	phase    int      // of the next kill
 	obstacle Obstacle // the latest that was recorded
 	unsafe   int      // kills that a fragile task has prevented
 }
 
-// killDelay returns when the middle fifth of the step begins, and false if the step is too short.
-// A kill must come within half as long again.
-func (t *target) killDelay() (time.Duration, bool) {
+// duration returns how long the step takes, or 0 if that is not known yet.
+func (t *target) duration() time.Duration {
 	if len(t.samples) == 0 || len(t.samples) < minSamples && slices.Min(t.samples) < longSample {
-		return maxKillDelay, true
+		return 0
 	}
 	// A busy machine only adds to the measure, and a kill after the last effect would show nothing.
 	// So take the shortest run, apart from those that are so short that they have skipped the work.
 	sorted := slices.Sorted(slices.Values(t.samples))
 	i, _ := slices.BinarySearch(sorted, sorted[(len(sorted)-1)/2]/2)
-	return min(sorted[i]*2/5, maxKillDelay), sorted[i] >= minKillable
+	return sorted[i]
+}
+
+// window returns the times after a step's start between which its next kill is due. Both are 0 if
+// it gets none.
+func (t *target) window() (from, until time.Duration) {
+	if t.phase >= len(phases) {
+		return 0, 0
+	}
+	length := t.duration()
+	from = time.Duration(phases[t.phase] * float64(length))
+	isLong := length == 0 || from > maxKillDelay
+	switch {
+	case t.phase == 0 && isLong:
+		return maxKillDelay, maxKillDelay * 3 / 2
+	case length < minKillable, t.phase > 0 && (isLong || length < minPhased):
+		return 0, 0
+	}
+	return from, from + time.Duration(phaseLength*float64(length))
 }
 
 // running is a step that a worker has been told to start.
@@ -121,8 +154,9 @@ type running struct {
 	session  uint64
 	sequence uint64
 	since    time.Time
-	delay    time.Duration // until its kill, if it is in Injector.doomed
-	killed   bool
+	// If it is in Injector.doomed, its kill is due between these times after since.
+	delay, latest time.Duration
+	killed        *KillRequest // nil unless its worker was killed for it
 }
 
 // started notes that the outbox tells its worker to start a step.
@@ -143,17 +177,16 @@ func (b outbox) started(fence fsm.Fence, task fsm.TaskRef, at start, sequence ui
 		target: b.targets[at], task: at.task, function: step.Function(),
 		session: b.stream.Session(), sequence: sequence, since: time.Now(),
 	}
-	if r.done {
+	if r.phase >= len(phases) {
 		return
 	}
 	remember(b.running, fence, r)
 	b.starting[r] = true
-	delay, possible := r.killDelay()
-	if !possible {
+	r.delay, r.latest = r.window()
+	if r.latest == 0 && r.phase == 0 {
 		b.noteObstacle(r, TooShort)
-	} else if !r.armed {
+	} else if r.latest > 0 && !r.armed {
 		r.armed = true
-		r.delay = delay
 		b.doomed[fence] = r
 	}
 }
@@ -184,9 +217,8 @@ func (in *Injector) reported(fence fsm.Fence, c *fsmpb.Command) {
 	}
 	delete(in.running, fence)
 	in.disarm(fence)
-	if r.killed {
-		r.done = false
-		go in.askKiller(KillRequest{Task: r.task, Step: r.step, Missed: true})
+	if r.killed != nil {
+		in.missed(r)
 		return
 	}
 	succeeded := c.GetCompleteTask() != nil && !r.function
@@ -199,6 +231,13 @@ func (in *Injector) reported(fence fsm.Fence, c *fsmpb.Command) {
 	if succeeded {
 		r.samples = append(r.samples[max(0, len(r.samples)-maxSamples+1):], time.Since(r.since))
 	}
+}
+
+// missed has a kill tried again, because the step had ended. Precondition: mu is held.
+func (in *Injector) missed(r *running) {
+	q := r.killed
+	r.phase = q.Phase
+	go in.askKiller(KillRequest{Task: q.Task, Step: q.Step, Phase: q.Phase, Missed: true})
 }
 
 var kindStep = uint32(fsm.ParseJournalEntryKind("step"))
@@ -229,9 +268,8 @@ func (b outbox) dueKill() (*running, KillRequest) {
 	defer b.mu.Unlock()
 	for fence, r := range b.doomed {
 		age := time.Since(r.since)
-		latest := r.delay * 3 / 2
 		switch {
-		case age > latest: // the node was busy, or the worker has gone
+		case age > r.latest: // the node was busy, or the worker has gone
 			b.disarm(fence)
 		case age >= r.delay && r.session == b.stream.Session():
 			b.disarm(fence)
@@ -239,8 +277,8 @@ func (b outbox) dueKill() (*running, KillRequest) {
 				continue
 			}
 			return r, KillRequest{
-				Task: r.task, Step: r.step, Fence: fence, Sequence: r.sequence,
-				Before: r.since.Add(latest), Session: r.session,
+				Task: r.task, Step: r.step, Phase: r.phase, Fence: fence, Sequence: r.sequence,
+				Before: r.since.Add(r.latest), Session: r.session,
 			}
 		}
 	}
@@ -258,9 +296,14 @@ func (b outbox) killIfDue() {
 		request.Sessions = sessions
 		response = b.askKiller(request)
 	}
+	for _, session := range response.Killed {
+		b.releaseKilled(session, response.Identified)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r.done = response.Done
+	if response.Done {
+		r.phase = request.Phase + 1
+	}
 	if len(response.Killed) == 0 {
 		b.refused = time.Now()
 		if response.Fragile {
@@ -271,15 +314,45 @@ func (b outbox) killIfDue() {
 		}
 		return
 	}
-	r.killed = true
+	r.killed = &request
 	if b.running[request.Fence] != r { // its result has arrived in the meantime
-		r.done = false
-		go b.askKiller(KillRequest{Task: request.Task, Step: request.Step, Missed: true})
+		b.missed(r)
 	}
 	for fence, s := range b.stalls {
 		if slices.Contains(response.Killed, s.session) {
 			b.endStall(fence)
 		}
+	}
+}
+
+// releaseKilled gives the tasks of a killed worker to others, without counting a crash.
+func (b outbox) releaseKilled(session uint64, identified bool) {
+	b.mu.Lock()
+	stream := b.streams[session]
+	b.mu.Unlock()
+	v := b.machine.View()
+	defer v.Close()
+	s, err := v.Session(session)
+	if err != nil || stream == nil {
+		return
+	}
+	leases, _, _ := v.Leases(session)
+	for _, g := range leases {
+		// An at-most-once task was dispatched since the leader looked. A worker that was not
+		// identified may have survived, as in a container.
+		if g.AtMostOnce || !identified && !g.MayOverlap {
+			continue
+		}
+		kind := story.Move
+		if hasSlot(&s, leases, g.Fence) {
+			kind = story.Kill
+		}
+		b.dir.recordEviction(g.Task, g.Fence, kind)
+		time.AfterFunc(releaseDelay, func() {
+			ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+			defer cancel()
+			_, _ = stream.Evict(ctx, g.Fence, g.Task) // after an error, the kill counts as a crash
+		})
 	}
 }
 
@@ -332,11 +405,11 @@ func hasSlot(s *fsm.SessionView, leases []fsm.Grant, lease fsm.Fence) bool {
 	return s.Shared > 0 || !slices.ContainsFunc(s.Queues, isFull)
 }
 
-// survivesCrash reports whether a task runs again after a kill, and after one more by a random
-// fault. A timeout can end the attempt before the cluster notices the loss, and counts as a failure.
+// survivesCrash reports whether a task runs again after a kill that counts as a crash.
+// A timeout can end the attempt before the cluster notices the loss, and counts as a failure.
 func survivesCrash(g *fsm.Grant, step *dag.Step) bool {
 	retry := step.Options.WithDefaults().Retry
-	hasCrashesLeft := g.Crashes+2 < retry.CrashLimit
+	hasCrashesLeft := g.Crashes+1 < retry.CrashLimit
 	isLastAttempt := g.Attempt >= g.MaxAttempts || retry.DeadlineMS > 0
 	mayTimeOut := shortestTimeout(g) < ampleTimeout
 	return !g.AtMostOnce && hasCrashesLeft && !(isLastAttempt && mayTimeOut)

@@ -145,6 +145,9 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 		{want: story.Lost, cut: lose},
 		{want: story.Frozen, cut: lose, reportsLate: true},
 		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 1, []uint64{1}}}}, killed: 1},
+		{want: story.Kill, cut: release, killed: 1, aimed: Aimed{
+			Kills: []Kill{{first, 1, []uint64{1}}}, Evictions: map[fsm.Fence]story.Kind{first: story.Kill},
+		}},
 		// This kill was meant for step a, whose result arrived first.
 		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 0, []uint64{1}}}}},
 	} {
@@ -188,5 +191,15 @@ func TestCount_TellsOfAStalledAttemptThatDiedWithItsWorker(t *testing.T) {
 		if slices.ContainsFunc(table.Events, died) == workedOn {
 			t.Errorf("the worker has worked on: %v, events: %+v", workedOn, table.Events)
 		}
+	}
+}
+
+func TestCount_TellsOfAKillThatTheClusterHasNotNoticed(t *testing.T) {
+	s := new(script)
+	s.open(1)
+	s.grant(1)
+	table := s.countWith(Aimed{Kills: []Kill{{Sessions: []uint64{1}}}})
+	if want := []story.Event{{Kind: story.Kill, Task: "f"}}; !slices.Equal(table.Events, want) {
+		t.Errorf("events: %+v", table.Events)
 	}
 }

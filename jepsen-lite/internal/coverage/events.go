@@ -45,6 +45,8 @@ func (c *counter) addCut(a *attempt, kind story.Kind) {
 	}
 	a.cut = &cut{Event: story.Event{Job: a.Task.Job, Kind: kind, Task: a.Kind}, order: a.order}
 	a.cut.at = c.entry.AppendedAt
+	hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
+	a.cut.aimed = kind == story.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
 	c.cuts = append(c.cuts, a.cut)
 	c.unresolved[a.Task] = append(c.unresolved[a.Task], a.cut)
 	c.lastCut[a.Task] = a.cut
@@ -63,7 +65,8 @@ func (c *counter) release(a *attempt, unstarted bool) {
 		return
 	}
 	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], story.Released))
-	if s := c.sessions[a.Session]; s != nil && a.cut != nil && a.cut.Kind != story.Released {
+	stalls := a.cut != nil && a.cut.Kind != story.Released && a.cut.Kind != story.Kill
+	if s := c.sessions[a.Session]; s != nil && stalls {
 		s.stalled = append(s.stalled, a)
 	}
 }
@@ -91,8 +94,6 @@ func (c *counter) lose(id uint64, s *session, lost bool) {
 			continue // it was only prefetched
 		}
 		c.addCut(a, kind)
-		hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
-		a.cut.aimed = kind == story.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
 	}
 }
 
@@ -125,6 +126,7 @@ func (c *counter) resolve(a *attempt, step string) {
 		a.cut = nil
 		own.Step = step
 		own.resolved = true
+		own.aimed = false // the step had ended
 		switch own.Kind {
 		case story.Released: // a worker that gives up a task does not report it
 			own.Kind = story.Repeat
@@ -149,6 +151,14 @@ func (c *counter) addMove(a *attempt, step string) {
 
 // finishEvents lists the events, and counts the kills.
 func (c *counter) finishEvents() {
+	for _, k := range c.aimed.Kills { // the run may have ended before the cluster noticed
+		for _, id := range k.Sessions {
+			if s := c.sessions[id]; s != nil && s.closed == 0 {
+				s.closed = c.entry.Index
+				c.lose(id, s, true)
+			}
+		}
+	}
 	for task := range c.functions { // Order-independent: each has its own row.
 		c.row(task, "").Killed.Applies = false
 	}
