@@ -87,6 +87,7 @@ func (m *Machine) beginCommit() *store.Write {
 	m.Writes.SetLast(record.KeyState(), m.State.Encode())
 	write, err := m.Store.BeginCommit(&m.Writes)
 	record.Must(err)
+	m.RememberWrites()
 	if f := m.feed.Load(); f != nil {
 		f.addCommitted(t)
 	}

@@ -31,6 +31,7 @@ func (m *Machine) ApplyCounted(e txn.LogEntry, entry *fsmpb.Entry, applied func(
 	}
 	before := m.Store.CommittedBytes()
 	record.Must(m.Store.Commit(&m.Writes))
+	m.RememberWrites()
 	m.Writes.Reset(0)
 	bytes = int(m.Store.CommittedBytes() - before)
 	m.commit()

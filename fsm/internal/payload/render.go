@@ -118,9 +118,9 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 }
 
 // GrantInput locates the input of a task that is being granted, without reading the store. doc is
-// the input if it is in memory: in the job's record, or in the write buffer because it was just
-// submitted or returned by the previous step. key is where the input is stored, if it equals a
-// stored value. If both are nil, the input has to be rendered.
+// the input if it is in memory: in the job's record, in the write buffer because it was just
+// submitted or returned by the previous step, or cached for a function. key is where the input is
+// stored, if it equals a stored value. If both are nil, the input has to be rendered.
 func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
 	sp := &j.Plan.Steps[ref.Step]
 	e := &sp.Step.Input
@@ -136,8 +136,8 @@ func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
 	default:
 		return nil, nil
 	}
-	if c := t.M.Writes.Find(key); c != nil && !c.Deleted {
-		doc = job.StoredValue(key, c.Value).Inline
+	if value := t.InMemory(key); value != nil {
+		doc = job.StoredValue(key, value).Inline
 	}
 	return doc, key
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -26,6 +27,7 @@ type Buffer struct {
 	scans  int                  // calls of Between
 	sorted ordered.Set[*Change] // nil until scans exceeds maxLinearScans
 	nextUp int                  // index in order of the first change that sorted lacks
+	groups groupFilter          // of the keys that were set
 }
 
 // Change is the last write to a key.
@@ -49,6 +51,17 @@ func (b *Buffer) Bytes() int { return b.bytes }
 // HasRanges reports whether DeletePrefix was called.
 func (b *Buffer) HasRanges() bool { return len(b.ranges) > 0 }
 
+// DeletedPrefixes yields the arguments of DeletePrefix.
+func (b *Buffer) DeletedPrefixes() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, r := range b.ranges {
+			if !yield(r[0]) {
+				return
+			}
+		}
+	}
+}
+
 // Find returns the change of a key, or nil.
 func (b *Buffer) Find(key []byte) *Change { return b.changes[string(key)] }
 
@@ -63,6 +76,7 @@ func (b *Buffer) Value(key []byte) []byte {
 // Set writes a key. created promises that the store does not have it.
 func (b *Buffer) Set(key, value []byte, created bool) {
 	b.bytes += len(value)
+	b.groups.add(key)
 	if c := b.Find(key); c != nil {
 		c.Value, c.Deleted = value, false
 		return
@@ -82,7 +96,10 @@ func (b *Buffer) Delete(key []byte) {
 
 // SetLast is a cheaper Set for just before Commit. It overrides earlier changes of the key, but
 // Find does not return it.
-func (b *Buffer) SetLast(key, value []byte) { b.newChange(key).Value = value }
+func (b *Buffer) SetLast(key, value []byte) {
+	b.groups.add(key)
+	b.newChange(key).Value = value
+}
 
 // DeletePrefix deletes all keys with a prefix by one range tombstone. Afterwards Find reports such
 // a key as deleted only if the buffer already had a change for it. visits measures the cost, as in
@@ -134,6 +151,9 @@ const maxLinearScans = 32
 // Between returns the changes in [low, high) that are not deletions, in key order: all of them, or
 // at least limit if that is not 0. visits is a measure of its cost.
 func (b *Buffer) Between(low, high []byte, limit int) (found []*Change, visits int) {
+	if b.groups.excludes(low, high) {
+		return nil, 0
+	}
 	b.scans++
 	if b.scans <= maxLinearScans {
 		for _, c := range b.order {

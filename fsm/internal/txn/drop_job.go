@@ -16,13 +16,23 @@ const (
 	// maxDroppedKeys and maxDroppedBytes limit what counts as a small job.
 	maxDroppedKeys  = 256
 	maxDroppedBytes = 256 << 10
-	// maxDroppingMicros is the work of an entry after which it uses range tombstones, since the budget
-	// does not limit these deletions.
+	// maxDroppingMicros is the work that an entry may do for these deletions, since the budget does
+	// not limit them. After that, it uses range tombstones.
 	maxDroppingMicros = 3000
 )
 
+// droppingWork is what DropJobData has cost in one entry.
+type droppingWork struct {
+	index  uint64
+	micros int
+}
+
 // DropJobData deletes all data of a job.
 func (t *Tx) DropJobData(j *job.Job) {
+	if t.dropping.index != t.Index {
+		t.dropping = droppingWork{index: t.Index}
+	}
+	before := t.workSoFar()
 	prefix := record.KeyData(j.ID, 0)[:1+len(j.ID)]
 	if t.mayDropKeys(j) && t.dropStoredKeys(prefix) {
 		t.M.Did.Visits += t.M.Writes.DeleteBuffered(prefix)
@@ -30,14 +40,16 @@ func (t *Tx) DropJobData(j *job.Job) {
 		t.DropPrefix(prefix)
 	}
 	t.NoteDropped(j.ID, true)
+	t.dropping.micros += t.workSoFar() - before
 }
+
+// workSoFar estimates the entry's work in microseconds. An obsolete key costs less than one.
+func (t *Tx) workSoFar() int { return t.M.Did.Micros() + t.M.Did.Skipped }
 
 // mayDropKeys reports whether to try a scan. That of a large map could pass millions of tombstones
 // before it finds too many keys.
 func (t *Tx) mayDropKeys(j *job.Job) bool {
-	did := &t.M.Did
-	work := did.Micros() + did.Skipped // an obsolete key costs less than a microsecond
-	return j.Bytes <= maxDroppedBytes && work < maxDroppingMicros
+	return j.Bytes <= maxDroppedBytes && t.dropping.micros < maxDroppingMicros
 }
 
 // dropStoredKeys deletes the stored keys with a prefix, and reports false if it has given up.

@@ -51,7 +51,8 @@ type memory struct {
 	Jobs      map[record.JobID]*job.Job
 	LargeJobs job.LRU
 	Caches
-	knownKeys knownKeys
+	knownKeys  knownKeys
+	recentData recentData
 
 	RecentIDs recentJobIDs
 	lastGraph []byte           // the encoded graph of the latest submission

@@ -15,6 +15,8 @@ import (
 //   - The record of a unique key is read when its job is submitted and when it ends. Its place in
 //     the store is random.
 //   - A durable function has no journal when it starts, and usually no signals when it ends.
+//
+// recent_data.go adds the records that a function's calls read repeatedly.
 
 // maxKnownUniqueKeys limits knownKeys.unique, to about 8 MB.
 const maxKnownUniqueKeys = 1 << 16
@@ -31,6 +33,12 @@ var trackedParts = [256]uint8{record.PartJournal: 1, record.PartInbox: 2, record
 
 // NoteNewFunction records that a job with a durable function has just been created, and has no data.
 func NoteNewFunction(j *job.Job) { j.EmptyParts = 1<<8 - 1 }
+
+// isUnderWay reports whether j is an unfinished function that has begun its journal, and has stayed in
+// the cache since it was created.
+func isUnderWay(j *job.Job) bool {
+	return j.EmptyParts != 0 && j.EmptyParts&trackedParts[record.PartJournal] == 0 && !j.State.Ended()
+}
 
 // partOf returns the cached job and its bit of EmptyParts, if a key is in a tracked part of its data.
 func (m *Env) partOf(key []byte) (*job.Job, uint8) {
@@ -61,6 +69,9 @@ func (m *Env) known(key []byte) (value []byte, ok bool) {
 		value, ok = m.knownKeys.unique[hash]
 	} else if j, part := m.partOf(key); j != nil {
 		ok = j.EmptyParts&part != 0
+	}
+	if !ok {
+		value, ok = m.recentData.get(key)
 	}
 	if ok && m.Opts.CheckInvariants {
 		m.checkKnown(key, value)

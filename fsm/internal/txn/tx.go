@@ -29,6 +29,7 @@ type Tx struct {
 	NewRanges      []*LeaseRange         // granted since the last commit
 	ExtraGrants    int                   // leases of this entry in Grant.Items
 	dropped        map[record.JobID]bool // see NoteDropped: true for all data, false for one run's
+	dropping       droppingWork
 	prompt         promptTimers
 
 	Index        uint64 // of the current entry
@@ -88,6 +89,9 @@ func (t *Tx) Get(key []byte) []byte {
 	if !known {
 		b = t.M.Disk.Get(key)
 		t.M.learn(key, b)
+		if k, ok := recentKeyOf(key); ok {
+			t.M.remember(k, b)
+		}
 	}
 	t.M.Did.BytesRead += len(b)
 	return b
@@ -209,7 +213,7 @@ func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 
 // DropPrefix deletes all keys with a prefix, both stored and buffered, with one range tombstone.
 // Apply commits right after the entry, because reads do not see the tombstone until then. It must
-// not be used for unique keys, which are cached.
+// not be used for unique keys, which are cached. A prefix of job data must include the job's ID.
 func (t *Tx) DropPrefix(low []byte) {
 	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
 }

@@ -22,6 +22,10 @@ type Granter struct{ *txn.Tx }
 // maxGrants limits the grants of one entry. The rest follow in the next.
 const maxGrants = 2000
 
+// fleetGrants is the room that a busy entry reserves for grants, even if its first worker has few
+// slots.
+const fleetGrants = 64
+
 func (t Granter) AtGrantLimit() bool {
 	return t.GrantCount() >= maxGrants || t.Spent() || t.Recovery.StopsGrants(t.GrantCount())
 }
@@ -152,7 +156,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}
 	if t.Result.Grants == nil { // under load, most commands free a slot that is granted again
-		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), 1+int(g.Free())))
+		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), max(1+int(g.Free()), fleetGrants)))
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
 }
