@@ -42,6 +42,7 @@ type Backend interface {
 type handler struct {
 	api         Backend
 	largeBodies *reqlimit.Slots // in bytes
+	graphs      taskGraphs
 }
 
 // New returns the handler for everything under Path.

@@ -11,7 +11,6 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -54,7 +53,7 @@ func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse
 }
 
 // graph returns the graph of a task, or nil for a workflow, whose graph the cluster has.
-func (q *submitRequest) graph() ([]byte, error) {
+func (h *handler) graph(q *submitRequest) ([]byte, error) {
 	if q.Workflow != "" {
 		if q.Task != "" || q.Queue != "" || q.TimeoutMS != 0 || q.MaxAttempts != 0 || q.AtMostOnce {
 			return nil, invalid("workflow cannot be combined with task, queue, timeoutMs, maxAttempts or atMostOnce")
@@ -64,14 +63,7 @@ func (q *submitRequest) graph() ([]byte, error) {
 	if !dag.ValidName(q.Task) {
 		return nil, invalid("task must be a name of 1 to 255 letters, digits and ._/-")
 	}
-	b := dag.NewBuilder(q.Task)
-	b.Output(b.Task(q.Task, dag.Step{Task: q.Task, Input: dag.Input(),
-		Options: dag.Options{Queue: q.Queue, TimeoutMS: q.TimeoutMS, Retry: dag.Retry{MaxAttempts: q.MaxAttempts}, AtMostOnce: q.AtMostOnce}}))
-	graph, err := b.Build()
-	if err != nil {
-		return nil, invalid("%.1000v", wording.Error(err))
-	}
-	return dag.Encode(graph), nil
+	return h.graphs.of(taskShape{q.Task, q.Queue, q.TimeoutMS, q.MaxAttempts, q.AtMostOnce})
 }
 
 // priority returns the priority as the main API counts it: from 1, and 0 for the default.
@@ -87,7 +79,7 @@ func (q *submitRequest) priority() (uint32, error) {
 
 // submitWith submits a job, together with a signal unless that is nil.
 func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv1.JobSignal) (*apiv1.SubmitResult, error) {
-	graph, err := q.graph()
+	graph, err := h.graph(q)
 	if err != nil {
 		return nil, err
 	}

@@ -21,18 +21,29 @@ func leaseOf(a *apiv1.Assignment) lease {
 	return lease{[16]byte(a.Task.Job), a.Task.Step, a.Task.Shard, a.Fence.Index, a.Fence.Pos}
 }
 
+// leaseBytes is the size of a lease's fields, which are encoded in their order and big-endian.
+const leaseBytes = 16 + 4 + 8 + 8 + 4
+
 func (l lease) MarshalText() ([]byte, error) {
-	raw, err := binary.Append(nil, binary.BigEndian, l)
-	return base64.RawURLEncoding.AppendEncode(nil, raw), err
+	raw := append(make([]byte, 0, leaseBytes), l.Job[:]...)
+	raw = binary.BigEndian.AppendUint32(raw, l.Step)
+	raw = binary.BigEndian.AppendUint64(raw, l.Shard)
+	raw = binary.BigEndian.AppendUint64(raw, l.Index)
+	raw = binary.BigEndian.AppendUint32(raw, l.Pos)
+	return base64.RawURLEncoding.AppendEncode(nil, raw), nil
 }
 
 func (l *lease) UnmarshalText(text []byte) error {
 	raw, err := base64.RawURLEncoding.AppendDecode(nil, text)
-	if err != nil || len(raw) != binary.Size(l) {
+	if err != nil || len(raw) != leaseBytes {
 		return invalid("%.80q is not the lease of a task", text)
 	}
-	_, err = binary.Decode(raw, binary.BigEndian, l)
-	return err
+	order := binary.BigEndian
+	*l = lease{
+		Job: [16]byte(raw), Step: order.Uint32(raw[16:]), Shard: order.Uint64(raw[20:]),
+		Index: order.Uint64(raw[28:]), Pos: order.Uint32(raw[36:]),
+	}
+	return nil
 }
 
 func (l lease) String() string {
