@@ -78,6 +78,7 @@ func steadyFleet(ctx context.Context, m *machine) (values []Value, err error) {
 // connect submits a job through each client. Behind a proxy, a client needs seconds to find its route.
 func (s *steadyLoad) connect(ctx context.Context, task *sdk.Task[Item, Done], clients []*sdk.Client) error {
 	var group errgroup.Group
+	group.SetLimit(steadyClients / 4) // on a busy machine, more could time out while they connect
 	for _, client := range clients {
 		s.unfinished <- struct{}{}
 		group.Go(func() error {
