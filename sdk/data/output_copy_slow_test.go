@@ -1,6 +1,7 @@
 package data_test
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"path"
@@ -47,18 +48,20 @@ type laggingStore struct {
 	inCommit bool
 }
 
+// laggingWriter keeps its content in memory, where no export can clean it up.
 type laggingWriter struct {
-	data.Writer
+	bytes.Buffer
+	store    data.Store
+	name     string
 	inCommit bool
 	lag      time.Duration
 }
 
 func (s laggingStore) Create(ctx context.Context, name string) (data.Writer, error) {
-	w, err := s.Store.Create(ctx, name)
-	if err == nil && path.Base(name) == "part-00003.txt" && s.armed.Swap(false) {
-		w = &laggingWriter{Writer: w, inCommit: s.inCommit, lag: slowness}
+	if path.Base(name) == "part-00003.txt" && s.armed.Swap(false) {
+		return &laggingWriter{store: s.Store, name: name, inCommit: s.inCommit, lag: slowness}, nil
 	}
-	return w, err
+	return s.Store.Create(ctx, name)
 }
 
 func (w *laggingWriter) Upload() error {
@@ -71,8 +74,10 @@ func (w *laggingWriter) Upload() error {
 
 func (w *laggingWriter) Commit(durable bool) error {
 	time.Sleep(w.lag)
-	return w.Writer.Commit(durable)
+	return blobs.WriteFile(context.Background(), w.store, w.name, w.Bytes(), durable)
 }
+
+func (*laggingWriter) Abort() {}
 
 func TestCopySlow_LoserOfAnExportChangesNothing(t *testing.T) {
 	copied := data.Map("copied", func(_ context.Context, text string, emit func(edition)) error {
