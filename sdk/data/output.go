@@ -221,8 +221,9 @@ type exportInput struct {
 	EmptyAllowed bool     `json:"empty_allowed,omitempty" fanfold:"shapeless"`
 	// CopySlow is set if the job's graph has that option, which the worker's declaration may lack.
 	CopySlow bool `json:"copy_slow,omitempty" fanfold:"shapeless"`
-	// Probe is that of a streamexport.Request.
-	Probe string `json:"probe,omitempty" fanfold:"shapeless"`
+	// Probe and Earlier are those of a streamexport.Request.
+	Probe   string   `json:"probe,omitempty" fanfold:"shapeless"`
+	Earlier []string `json:"earlier,omitempty" fanfold:"shapeless"`
 }
 
 // partition is the input of a task that writes a file.
@@ -336,7 +337,7 @@ func (o *output) start(ctx context.Context, in exportInput) (export.Destination,
 func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, error) {
 	d, err := o.start(ctx, in)
 	if err == nil {
-		err = o.withdrawSuccess(ctx, d)
+		err = o.withdrawSuccess(whileProbed(ctx, d, in.Probe), d)
 	}
 	if err != nil || !d.Stages() {
 		return []partition{}, err
@@ -357,9 +358,15 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 	if err := o.takeTurn(ctx, d, in.Table.Store, o.layout.Beside("")); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)
 	}
+	if err := supersede(ctx, d, in); err != nil {
+		return nil, err
+	}
+	holder := d
+	holder.Turn = turnOf(d)
+	ctx = holder.DuringTurn(ctx)
 	parts := o.partitions(in)
 	for i := range parts {
-		parts[i].Turn = turnOf(d)
+		parts[i].Turn = holder.Turn
 	}
 	for i := range min(len(parts), len(in.Staged)) {
 		if export.HiddenExtension(in.Staged[i].Path) != "" { // not so if release 0.5 has prepared
@@ -394,6 +401,7 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		}
 		d.Turn = turnOf(d)
 	}
+	ctx = d.DuringTurn(ctx)
 	defer d.KeepTurn(ctx)()
 	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {
 		if err := d.CheckColumns(ctx, nil); errors.Is(err, export.ErrOtherColumns) {

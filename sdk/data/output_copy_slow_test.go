@@ -164,3 +164,61 @@ func TestExport_ForbidsTheDelayedChangeOfATaskThatHasMoved(t *testing.T) {
 		})
 	}
 }
+
+func TestExport_ForbidsADelayedChangeAfterATakeover(t *testing.T) {
+	flat := editions.Written(data.AsLines)
+	onSite(t, func(s site) {
+		_, table := finished(s, editions, data.List("new"))
+		var happened atomic.Bool
+		bucket := cutOffStore{allowed: make(chan bool, 1), cutOff: func() bool {
+			if happened.Swap(true) {
+				return false
+			}
+			_, err := table.Write(s.Context(), "cutoff://out", data.AsLines)
+			return err == nil
+		}}
+		var err error
+		bucket.Store, err = data.Open(s.TempDir())
+		s.must(err)
+		data.Register("cutoff", func(string) (data.Store, error) { return bucket, nil })
+		wantError(s.T, s.outcome(startExport(s, flat, data.List("old").To("cutoff://out"))), "has taken over")
+		if <-bucket.allowed {
+			s.Error("the change is still allowed")
+		}
+	}, flat)
+}
+
+func TestExport_LateCommitMarksOnlyALaterOutput(t *testing.T) {
+	flat := editions.Written(data.AsLines)
+	for later, want := range map[string]string{"": "8 old, 0 new", "job": "marked", "Write": "marked"} {
+		onSite(t, func(s site) {
+			dir := s.TempDir()
+			var armed atomic.Bool
+			armed.Store(true)
+			data.Register("lagging", func(address string) (data.Store, error) {
+				inner, err := data.Open(dir + strings.TrimPrefix(address, "lagging://bucket"))
+				return laggingStore{inner, &armed, true}, err
+			})
+			const out = "lagging://bucket/out"
+			next := data.List("new", "new", "new", "new")
+			frozen := s.cluster.StartWorker(sdk.WorkerConfig{}, flat)
+			job := startExport(s, flat, data.List("old", "old", "old", "old").To(out))
+			time.Sleep(time.Minute)
+			frozen.Isolate()
+			s.cluster.StartWorker(sdk.WorkerConfig{}, flat)
+			s.must(s.outcome(job))
+			switch later {
+			case "job":
+				s.must(s.outcome(startExport(s, flat, next.To(out))))
+			case "Write":
+				_, table := finished(s, editions, next)
+				_, err := table.Write(s.Context(), out, data.AsLines)
+				s.must(err)
+			}
+			time.Sleep(slowness)
+			if got := s.editionIn(out); got != want {
+				s.Errorf("with the later export %q, a reader gets %s", later, got)
+			}
+		})
+	}
+}

@@ -216,6 +216,7 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		}
 		d.Turn = turnOf(d)
 	}
+	ctx = d.DuringTurn(ctx)
 	defer d.KeepTurn(ctx)()
 	writeIn := func(dir string, rows iter.Seq2[*spill.Cursor, error]) error {
 		file, err := o.writeIn(ctx, d, dir, p.partition, rows)

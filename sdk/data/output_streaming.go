@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -15,11 +16,32 @@ func init() { linked.StreamingExport = addStreamingExport }
 // addStreamingExport adds the steps that export the table of a Streaming job; see package
 // streamexport.
 func addStreamingExport(
-	name, layout string, copySlow bool, table sdk.Ref[Stored], folder, probe sdk.Ref[string],
+	name, layout string, copySlow bool,
+	table sdk.Ref[Stored], folder, probe sdk.Ref[string], earlier sdk.Ref[[]string],
 ) sdk.Ref[[]File] {
 	o := newOutput[struct{}, string](Layout(layout))
 	o.copySlow = copySlow
-	return o.addSteps(name, table, folder, sdk.Into(probe, func(in *exportInput) *string { return &in.Probe }))
+	return o.addSteps(name, table, folder,
+		sdk.Into(probe, func(in *exportInput) *string { return &in.Probe }),
+		sdk.Into(earlier, func(in *exportInput) *[]string { return &in.Earlier }))
+}
+
+// supersede deletes the probes of earlier exports, once this one has the turn. Those that have not
+// had theirs would replace its rows with older ones, and their submitters may be long gone.
+func supersede(ctx context.Context, d export.Destination, in exportInput) error {
+	// A later export may have done the same while this one was taking the turn.
+	if err := checkProbe(ctx, d, in.Probe); err != nil {
+		return errors.Join(err, d.Claim.Release(ctx))
+	}
+	return store.Concurrently(len(in.Earlier), func(i int) error { return d.Store.Remove(ctx, in.Earlier[i]) })
+}
+
+// whileProbed returns a context whose delayed changes are dropped once the probe, if any, is gone.
+func whileProbed(ctx context.Context, d export.Destination, probe string) context.Context {
+	if probe == "" {
+		return ctx
+	}
+	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) { return store.HasFile(ctx, d.Store, probe) })
 }
 
 // checkProbe fails unless the destination has the file that the submitter has put there, if any.
@@ -30,6 +52,6 @@ func checkProbe(ctx context.Context, d export.Destination, probe string) error {
 	if found, err := store.HasFile(ctx, d.Store, probe); found || err != nil {
 		return err
 	}
-	return fmt.Errorf("worker %s does not see the same %s as the submitter, or the submitter has given up this export",
+	return fmt.Errorf("worker %s does not see the same %s as the submitter, or a later export has replaced this one",
 		sdk.Info(ctx).Worker, d.Folder)
 }

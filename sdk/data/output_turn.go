@@ -83,6 +83,7 @@ func historyOf(d export.Destination, tables string) (_ claim.History, err error)
 // original job's, so the fork has none; see lacksTurn. ReplacedRows rejects such a fork instead.
 func (o *output) resume(ctx context.Context, p partition) (export.Destination, error) {
 	d, err := o.open(ctx, p.Folder, p.Turn)
+	d.Tables = p.Store
 	if err == nil {
 		err = checkProbe(ctx, d, p.Probe)
 	}
@@ -216,7 +217,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
-	if err := complete(ctx, d, p.Store, scope, publish); err != nil {
+	if err := complete(d.DuringTurn(ctx), d, p.Store, scope, publish); err != nil {
 		return err
 	}
 	if isJob {

@@ -21,6 +21,8 @@ type Request struct {
 	// Probe is an empty file that the submitter has put into Folder. A worker that does not see it
 	// changes nothing: its Folder is another bucket of the same name, or the export is outdated.
 	Probe string `json:"probe"`
+	// Earlier has the probes that were in Folder before. The export deletes them when it gets its turn.
+	Earlier []string `json:"earlier"`
 }
 
 // ProbePrefix begins the name of every probe.
@@ -37,6 +39,11 @@ func ProbeName(job string) string {
 	return fmt.Sprintf("%s%012d.heartbeat", ProbePrefix, xxhash.Sum64String(job)%1e12)
 }
 
+// ClaimName returns the name of an export job's claim, which the job leaves behind unless it succeeds.
+func ClaimName(job string) string {
+	return fmt.Sprintf("%s%012d", ProbePrefix, xxhash.Sum64String(job+"end")%1e12)
+}
+
 // Workflow declares an export in one layout. Its tasks are named name.begin, name.write and
 // name.end.
 func Workflow(
@@ -50,6 +57,7 @@ func Workflow(
 		table := sdk.Pick(in, func(r *Request) *data.Stored { return &r.Table })
 		folder := sdk.Pick(in, func(r *Request) *string { return &r.Folder })
 		probe := sdk.Pick(in, func(r *Request) *string { return &r.Probe })
-		return addSteps(name, string(layout), copySlow, table, folder, probe)
+		earlier := sdk.Pick(in, func(r *Request) *[]string { return &r.Earlier })
+		return addSteps(name, string(layout), copySlow, table, folder, probe, earlier)
 	}, opts...)
 }

@@ -124,25 +124,23 @@ func (c *client) authenticate(ctx context.Context) *requestError {
 }
 
 // errOutdated is the error of a change that its task may no longer make.
-var errOutdated = errors.New("the task has finished elsewhere, or was canceled, while this request was waiting")
+var errOutdated = errors.New("the task has ended or lost its turn while this request was waiting")
 
-// recheck fails if a change has been delayed since began, and is no longer allowed.
-func recheck(ctx context.Context, began time.Time) *requestError {
-	if began.IsZero() || time.Since(began) < quietWait {
-		return nil
-	}
+// recheck fails if a change is no longer allowed.
+func recheck(ctx context.Context) *requestError {
 	allowed, err := blobs.MayStillChange(ctx)
 	if err != nil {
-		return &requestError{err: fmt.Errorf("ask the cluster whether the task still runs: %v", err), temporary: true}
+		return &requestError{err: fmt.Errorf("check that the task may still make this change: %v", err), temporary: true}
 	} else if !allowed {
 		return &requestError{err: errOutdated}
 	}
 	return nil
 }
 
-// send makes one attempt at a request. changeBegan is zero for a request that only reads.
+// send makes one attempt at a request. isStale is asked just before it, and reports whether the
+// request is a change that needs a recheck.
 func (s *store) send(
-	ctx context.Context, c *client, region string, changeBegan time.Time, request func(*s3.Client, option) error,
+	ctx context.Context, c *client, region string, isStale func() bool, request func(*s3.Client, option) error,
 ) *requestError {
 	if failed := c.authenticate(ctx); failed != nil {
 		return failed
@@ -155,8 +153,10 @@ func (s *store) send(
 		}
 		defer func() { leave(pause) }()
 	}
-	if failed := recheck(ctx, changeBegan); failed != nil {
-		return failed
+	if isStale() {
+		if failed := recheck(ctx); failed != nil {
+			return failed
+		}
 	}
 	err := request(c.api, func(o *s3.Options) {
 		o.Region = region
@@ -177,17 +177,16 @@ func (s *store) send(
 func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Client, option) error) error {
 	retry := retries{store: s}
 	var redirected, reloaded bool
-	var changeBegan time.Time
-	if verb == "write" || verb == "remove" {
-		changeBegan = time.Now()
-	}
+	began := time.Now()
+	isChange := verb == "write" || verb == "remove"
+	isStale := func() bool { return isChange && (retry.failures > 0 || time.Since(began) > maxHold) }
 	for {
 		c := s.session.client.Load()
 		region := c.region
 		if learned, ok := s.session.regions.Load(s.bucket); ok {
 			region = learned.(string)
 		}
-		failed := s.send(ctx, c, region, changeBegan, request)
+		failed := s.send(ctx, c, region, isStale, request)
 		switch {
 		case failed == nil:
 			return nil

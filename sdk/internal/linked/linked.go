@@ -25,7 +25,8 @@ func SetData(d link.Data[*sdk.Client]) { all.SetData(d) }
 
 // ExportSteps adds the steps that export a table to a workflow.
 type ExportSteps[Table, File any] = func(
-	name, layout string, copySlow bool, table sdk.Ref[Table], folder, probe sdk.Ref[string],
+	name, layout string, copySlow bool,
+	table sdk.Ref[Table], folder, probe sdk.Ref[string], earlier sdk.Ref[[]string],
 ) sdk.Ref[[]File]
 
 // StreamingExport is the ExportSteps that package data provides for package streamexport. Its type

@@ -50,6 +50,9 @@ type record struct {
 	Scope     Scope    `json:"scope"`
 	// NewestPart, by the destination's clock, is set instead of the jobs for a complete export.
 	NewestPart time.Time `json:"newest_part,omitzero"`
+	// A record with only these says which export has written _SUCCESS, and when by that clock.
+	Export    string    `json:"export,omitempty"`
+	Succeeded time.Time `json:"succeeded,omitzero"`
 }
 
 // dayDir sorts by time, so that neither a retry nor a sweep lists the whole history.
@@ -89,6 +92,23 @@ func (h History) Add(ctx context.Context, jobs Lineage, scope Scope) error {
 func (h History) AddComplete(ctx context.Context, scope Scope, newestPart time.Time) error {
 	name := fmt.Sprintf("%s%016x", h.prefix(time.Now()), xxhash.Sum64String(fmt.Sprint("complete", scope)))
 	return writeJSON(ctx, h.store, name, record{Scope: scope, NewestPart: newestPart}, false)
+}
+
+// successName is the same for all exports of a day, since only the last _SUCCESS matters.
+func (h History) successName(written time.Time) string {
+	return fmt.Sprintf("%s%016x", h.prefix(written), xxhash.Sum64String("success"))
+}
+
+// AddSuccess records that an export has written the _SUCCESS with the given modification time.
+func (h History) AddSuccess(ctx context.Context, export Owner, written time.Time) error {
+	return writeJSON(ctx, h.store, h.successName(written), record{Export: export.ID, Succeeded: written}, false)
+}
+
+// IsSuccessOf reports whether an export is known to have written the _SUCCESS with that time.
+func (h History) IsSuccessOf(ctx context.Context, export Owner, written time.Time) bool {
+	var r record
+	err := readJSON(ctx, h.store, h.successName(written), &r)
+	return err == nil && r.Export == export.ID && r.Succeeded.Equal(written)
 }
 
 // Outdated returns the error of a retry that would replace the described export.

@@ -7,13 +7,10 @@ import (
 	"io/fs"
 	"iter"
 	"os"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/storefiles"
-	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
@@ -67,56 +64,4 @@ func (d Destination) CheckColumns(ctx context.Context, by []string) error {
 		}
 	}
 	return nil
-}
-
-// Succeed ends the export, and writes _SUCCESS unless another export has left a marker. If several
-// exports end together, the last one to remove its markers finds none, and writes _SUCCESS.
-//
-// Under release 0.6, a failed export in another layout did not withhold _SUCCESS, which was right
-// for the readers of this layout. So unless this export is stated, a marker of another layout
-// causes only a notice.
-func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
-	return d.Claim.Finish(ctx, func() error {
-		files := d.Store.List(ctx, storefiles.TempPrefix)
-		if hasDirectories {
-			files = d.dataSet(ctx)
-		}
-		others := map[string]string{} // a marker of each other layout
-		for e, err := range files {
-			if err != nil {
-				return err
-			}
-			if !isMarker(e.Name) {
-				continue
-			}
-			extension := HiddenExtension(e.Name)
-			if d.Stated || d.Layout.Replaces(extension) {
-				_, err := d.noticeMarker(ctx, e.Name, "_SUCCESS is not written, because")
-				return err
-			}
-			others[extension] = e.Name
-		}
-		for _, marker := range others {
-			if noticed, err := d.noticeMarker(ctx, marker, "_SUCCESS covers only this layout, because"); !noticed {
-				return err
-			}
-		}
-		return store.WriteFile(ctx, d.Store, SuccessMarker, nil, true)
-	})
-}
-
-// noticeMarker adds a notice that another export's marker has the given consequence. It adds none
-// if the marker is gone, or if that export is still publishing and will write _SUCCESS itself.
-func (d Destination) noticeMarker(ctx context.Context, marker, consequence string) (noticed bool, _ error) {
-	layout := Layout(strings.TrimPrefix(HiddenExtension(marker), "."))
-	if publishing, err := d.Claim.IsPublishing(ctx, layout.Beside(marker)); publishing || err != nil {
-		return false, err
-	}
-	if found, err := store.HasFile(ctx, d.Store, marker); !found { // it has ended since
-		return false, err
-	}
-	const text = "%s an export of %s to %s is running or has failed"
-	dir, _ := path.Split(marker)
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, consequence, layout, store.PathIn(d.Folder, dir)), 0)
-	return true, nil
 }

@@ -40,6 +40,8 @@ type Destination struct {
 	// an export applies stricter checks. The other forms existed in release 0.6, and must keep its
 	// programs working.
 	Stated bool
+	// Tables is the address of the data store that has the history. It is "" if that is not known.
+	Tables string
 	// Race is set in a task that may have a second attempt at the same time.
 	Race *Race
 }
@@ -65,6 +67,17 @@ func (d Destination) CheckTurn(ctx context.Context) error {
 	return d.Claim.Check(ctx, d.Turn)
 }
 
+// DuringTurn returns a context whose delayed changes are dropped once the export has lost its turn.
+func (d Destination) DuringTurn(ctx context.Context) context.Context {
+	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) {
+		err := d.CheckTurn(ctx)
+		if errors.Is(err, claim.ErrLost) {
+			return false, nil
+		}
+		return err == nil, err
+	})
+}
+
 // KeepTurn sends heartbeats for the export's turn, if it has one, until stop is called.
 func (d Destination) KeepTurn(ctx context.Context) (stop func()) {
 	if d.Turn == "" {
@@ -76,7 +89,7 @@ func (d Destination) KeepTurn(ctx context.Context) (stop func()) {
 // Change calls change, which replaces or deletes a file, if the export still has its turn. No store
 // can check the turn and change the file atomically, so Change checks again afterward. If the turn
 // is gone by then, the change may have damaged a later export, so Change writes the directory's
-// marker again and removes _SUCCESS.
+// marker again and removes _SUCCESS, unless that is still the _SUCCESS of this export.
 func (d Destination) Change(ctx context.Context, name string, change func() error) error {
 	if err := d.WinRace(ctx); err != nil {
 		return err
@@ -87,10 +100,10 @@ func (d Destination) Change(ctx context.Context, name string, change func() erro
 	if err := change(); err != nil {
 		return err
 	}
-	ctx, cancel := withGrace(store.WithRecheck(ctx, nil)) // the repair is for a task that has ended
+	ctx, cancel := withGrace(store.WithoutRecheck(ctx)) // the repair is for a task that has ended
 	defer cancel()
 	err := d.CheckTurn(ctx)
-	if marker := MarkerOf(name); marker != "" && errors.Is(err, claim.ErrLost) {
+	if marker := MarkerOf(name); marker != "" && errors.Is(err, claim.ErrLost) && !d.isOwnSuccess(ctx) {
 		return errors.Join(err, store.WriteFile(ctx, d.Store, marker, nil, true), d.Store.Remove(ctx, SuccessMarker))
 	}
 	return err
