@@ -39,7 +39,9 @@ numbers that follow it. A line reporter:counter:GROUP,NAME,AMOUNT on stderr adds
 Only successful attempts count. After Ctrl-C, a crash or a failure, the same command line resumes.
 It repeats the phases whose inputs, scripts or variables have changed. Progress is stored in an
 embedded node until the work is complete, or in the cluster selected by --address, --context or the
-environment.`,
+environment.
+
+With --remote, the workers also write the files of --output if that is a bucket.`,
 		Example: cli.Examples(
 			"fanfold mapreduce --input 'logs/**/*.gz' --mapper 'cut -f 3' --reducer count",
 			"fanfold mapreduce --input logs --mapper ./parse.py --reducer 'uniq -c' --output counts",

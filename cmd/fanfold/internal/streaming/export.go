@@ -56,9 +56,14 @@ func (e notExported) Error() string { return string(e) }
 
 const errNoExporter = notExported("no connected worker can write it (that needs release 0.8)")
 
+var errTakenOver = errors.New("a later export has taken over the destination")
+
+// workersWrite reports whether the workers are asked to write the output.
+func (c *Config) workersWrite() bool { return c.Remote && strings.Contains(c.Output, "://") }
+
 // writeOutput writes the result to --output.
 func (s *session) writeOutput(ctx context.Context, result table) error {
-	if s.Remote && strings.Contains(s.Output, "://") {
+	if s.workersWrite() {
 		err := s.export(ctx, result)
 		reason, ok := errors.AsType[notExported](err)
 		if !ok || ctx.Err() != nil {
@@ -82,15 +87,26 @@ func (s *session) revokeExports(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	probes, err := listProbes(ctx, destination)
+	for _, probe := range probes {
+		err = cmp.Or(err, destination.Remove(ctx, probe))
+	}
+	return err
+}
+
+// maxProbes limits the probes that one run deletes. Each is that of a running or killed command.
+const maxProbes = 1000
+
+func listProbes(ctx context.Context, destination data.Store) (probes []string, _ error) {
 	for entry, err := range destination.List(ctx, streamexport.ProbePrefix) {
-		if err == nil && streamexport.IsProbe(entry) {
-			err = destination.Remove(ctx, entry.Name)
+		if err != nil || len(probes) == maxProbes {
+			return probes, err
 		}
-		if err != nil {
-			return err
+		if streamexport.IsProbe(entry) {
+			probes = append(probes, entry.Name)
 		}
 	}
-	return nil
+	return probes, nil
 }
 
 // export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
@@ -118,6 +134,9 @@ func (s *session) export(ctx context.Context, result table) (err error) {
 		}
 	}()
 	request := streamexport.Request{Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id)}
+	if request.Earlier, err = listProbes(ctx, destination); err != nil {
+		return err
+	}
 	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
 		return err
 	}
@@ -128,7 +147,7 @@ func (s *session) export(ctx context.Context, result table) (err error) {
 	fmt.Fprintln(s.Err, "the workers write the output in job", id)
 	files, err := s.awaitExport(ctx, job, result.Counters.BytesWritten)
 	if errors.As(err, new(notExported)) && isTakenOver(ctx, destination, request.Probe, err) {
-		return fmt.Errorf("another export has taken over %s", s.Output)
+		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
 	} else if err != nil {
 		return err
 	}
@@ -153,15 +172,18 @@ func (s *session) awaitExport(ctx context.Context, job *sdk.Job[[]data.File], si
 	defer stop(nil)
 	go func() { stop(s.watchExport(awaiting, job.ID(), size)) }()
 	go s.showWaits(awaiting, job.ID())
-	files, err := job.Await(awaiting)
-	if err == nil || awaiting.Err() != nil {
-		return files, cmp.Or(context.Cause(awaiting), err)
+	// Await would warn of the failed attempts, which need no action if this process can write instead.
+	var last *sdk.JobStatus
+	for status, err := range s.client.Watch(awaiting, job.ID()) {
+		if err != nil {
+			return nil, cmp.Or(context.Cause(awaiting), err)
+		}
+		last = status
 	}
-	status, statusErr := s.client.Status(ctx, job.ID())
-	if statusErr != nil || sdk.StateOf(status) != sdk.Failure { // somebody has canceled it
-		return nil, err
+	if sdk.StateOf(last) == sdk.Failure {
+		return nil, notExported("the workers could not write it: " + last.GetError().GetMessage())
 	}
-	return nil, notExported("the workers could not write it: " + status.GetError().GetMessage())
+	return job.Await(ctx)
 }
 
 // watchExport returns the reason once an export of the given size has been blocked for too long.
@@ -178,7 +200,7 @@ func (s *session) watchExport(ctx context.Context, id string, size int64) error 
 		}
 		s.state.touch()
 		status, err := s.client.Status(ctx, id)
-		if err != nil { // Await reports an error that lasts
+		if err != nil { // Watch reports an error that lasts
 			continue
 		}
 		tasks := countTasks(status)
@@ -264,8 +286,11 @@ func (s *session) stopExport(ctx context.Context, id string) error {
 	if state != sdk.Success {
 		s.awaitAttempts(ctx, id)
 	}
-	if destination, err := data.Open(s.Output); err == nil {
-		_ = destination.Remove(cleaning, streamexport.ProbeName(id)) // readers skip a file that remains
+	if destination, err := data.Open(s.Output); err == nil { // readers skip these files if they remain
+		_ = destination.Remove(cleaning, streamexport.ProbeName(id))
+		if state != sdk.Success && ctx.Err() == nil { // while attempts run, other exports must wait
+			_ = destination.Remove(cleaning, streamexport.ClaimName(id))
+		}
 	}
 	// The command reports the failure. Left in the dead-letter queue, it would call for a retry that
 	// cannot succeed, after every run on workers that may not write there.

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"iter"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -150,9 +149,6 @@ func (r *rig) files(bucket string) map[string]string {
 	files := map[string]string{}
 	entries, _ := os.ReadDir(filepath.Join(r.root, bucket)) // a bucket without files has no directory
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".export-") && path.Ext(e.Name()) != ".heartbeat" {
-			continue // the claim of a canceled job, which the next export job deletes
-		}
 		content, err := os.ReadFile(filepath.Join(r.root, bucket, e.Name()))
 		r.must(err)
 		files[e.Name()] = string(content)
@@ -383,20 +379,23 @@ func TestExport_IsLeftToTheSubmitterByBusyWorkers(t *testing.T) {
 }
 
 func TestExport_OfAKilledCommandReplacesNoLaterOutput(t *testing.T) {
-	onRig(t, func(r *rig) {
-		request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
-		request.Probe = streamexport.ProbeName(sdk.NewJobID())
-		r.must(upload(r.Context(), splitStore{r, "out"}, request.Probe, strings.NewReader("")))
-		abandoned, err := newExport(testQueue, data.AsLines, false).Submit(r.Context(), r.cluster.Client(), request)
-		r.must(err)
-		r.startWorker(true)
-		r.must(Run(r.Context(), r.config))
-		r.startWorker(false)
-		if _, err := abandoned.Await(r.Context()); err == nil {
-			r.Error("the abandoned export has succeeded")
-		}
-		r.wantOutput(errNoExporter.Error())
-	})
+	for old, reason := range map[bool]string{true: errNoExporter.Error(), false: ""} {
+		onRig(t, func(r *rig) {
+			request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
+			request.Probe = streamexport.ProbeName(sdk.NewJobID())
+			r.must(upload(r.Context(), splitStore{r, "out"}, request.Probe, strings.NewReader("")))
+			delayed := newExport("later", data.AsLines, false)
+			abandoned, err := delayed.Submit(r.Context(), r.cluster.Client(), request)
+			r.must(err)
+			r.startWorker(old)
+			r.must(Run(r.Context(), r.config))
+			r.cluster.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"later": 1}}, delayed)
+			if _, err := abandoned.Await(r.Context()); err == nil {
+				r.Error("the abandoned export has succeeded")
+			}
+			r.wantOutput(reason)
+		})
+	}
 }
 
 func TestRun_WarnsAtThePlanIfItCannotSeeTheStore(t *testing.T) {

@@ -42,9 +42,13 @@ func (s *session) checkStore(ctx context.Context) {
 	if err != nil || sdk.State(stepOf(status, "reduce").GetState()) == sdk.Success {
 		return
 	}
-	s.warnOnce(fmt.Sprintf("warning: this machine does not share the workers' data store %s, so it cannot read "+
-		"the result: stop job %s with `fanfold job cancel`, %s",
-		output.OneLine(work.Store), s.checkpoint.Job, unsharedAdvice))
+	consequence := fmt.Sprintf("so it cannot read the result: stop job %s with `fanfold job cancel`, %s",
+		s.checkpoint.Job, unsharedAdvice)
+	if s.workersWrite() && !s.lacksExporter(ctx) {
+		consequence = "so the command fails unless the workers can write the output: check " + data.AddressVariable
+	}
+	s.warnOnce(fmt.Sprintf("warning: this machine does not share the workers' data store %s, %s",
+		output.OneLine(work.Store), consequence))
 }
 
 func canRead(ctx context.Context, address, name string) error {
