@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
@@ -74,7 +75,8 @@ func preview(input []byte) string { return string(input[:min(len(input), maxInpu
 // are no such violations.
 func (r *run) explain(book *story.Book, verdicts []evidence.Verdict) *story.Explanation {
 	var violations []string
-	for _, v := range verdicts {
+	// Held jobs come last in the verdicts, and say the most about a bug.
+	for _, v := range slices.Backward(verdicts) {
 		checkHasNotRun := v.ID == r.checked.ID && !r.checkRan
 		if v.ID[0] == 'Y' && !checkHasNotRun { // the other rules are about Fanfold
 			violations = slices.Concat(violations, v.Violations)
@@ -84,5 +86,9 @@ func (r *run) explain(book *story.Book, verdicts []evidence.Verdict) *story.Expl
 		return nil
 	}
 	// The end of the check's output is on the screen, so the jobs there come first.
-	return book.Explain(r.checkTail+"\n"+r.checkOutput, violations)
+	x := book.Explain(r.checkTail+"\n"+r.checkOutput, violations)
+	if slices.ContainsFunc(r.covered.Holds, func(h coverage.Hold) bool { return h.Nondeterministic }) {
+		x.LeadWithReplay()
+	}
+	return x
 }

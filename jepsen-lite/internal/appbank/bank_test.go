@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"maps"
@@ -110,6 +111,9 @@ func wantExplained(t *testing.T, name string, output []byte) {
 	job := symptom(name).FindSubmatch(output)[1]
 	if want := fmt.Sprintf(`\n  %s: .*(%s)`, job, causes[name]); !regexp.MustCompile(want).Match(output) {
 		t.Errorf("the output does not match %q", want)
+	}
+	if name == "order" && !bytes.Contains(output, []byte("kind of fault:\n  replay")) {
+		t.Error("the first fix is not that for a replay")
 	}
 }
 

@@ -129,6 +129,8 @@ type remedy struct {
 	text  string
 }
 
+const replay = "replay"
+
 var remedies = []remedy{{
 	fault: "kill",
 	kinds: []Kind{Kill, Lost, LostStall},
@@ -160,7 +162,7 @@ var remedies = []remedy{{
 	kinds: []Kind{Move},
 	text:  "Pass values between steps as their results, not in memory or in local files.",
 }, {
-	fault: "replay",
+	fault: replay,
 	text: "After any of these faults, a function's code outside its steps runs again: create random values and " +
 		"read the time inside a step, and do not depend on the order of a map.",
 }}

@@ -108,6 +108,13 @@ func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 	return x
 }
 
+// LeadWithReplay puts the fix for a function that is not deterministic first.
+func (x *Explanation) LeadWithReplay() {
+	if i := slices.IndexFunc(x.Fixes, func(f Fix) bool { return f.Fault == replay }); i > 0 {
+		x.Fixes = slices.Concat(x.Fixes[i:i+1], x.Fixes[:i], x.Fixes[i+1:])
+	}
+}
+
 // weight counts the events other than moves.
 func weight(events []Event) (n int) {
 	for _, e := range events {
