@@ -21,7 +21,7 @@ type Request struct {
 	// Probe is an empty file that the submitter has put into Folder. A worker that does not see it
 	// changes nothing: its Folder is another bucket of the same name, or the export is outdated.
 	Probe string `json:"probe"`
-	// Earlier has the probes that were in Folder before. The export deletes them when it gets its turn.
+	// Earlier has the probes that were in Folder before. The export deletes them at its turn.
 	Earlier []string `json:"earlier"`
 }
 
@@ -39,7 +39,7 @@ func ProbeName(job string) string {
 	return fmt.Sprintf("%s%012d.heartbeat", ProbePrefix, xxhash.Sum64String(job)%1e12)
 }
 
-// ClaimName returns the name of an export job's claim, which the job leaves behind unless it succeeds.
+// ClaimName returns the name of an export job's claim, which remains unless the job succeeds.
 func ClaimName(job string) string {
 	return fmt.Sprintf("%s%012d", ProbePrefix, xxhash.Sum64String(job+"end")%1e12)
 }

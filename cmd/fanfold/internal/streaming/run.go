@@ -309,7 +309,7 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 		}
 	}
 	if errors.Is(err, errTakenOver) {
-		return exit.With(exit.Failure, "run the same command line again only if its result should replace that export", err)
+		return exit.With(exit.Failure, "run the command again only if its result should replace that export", err)
 	} else if errors.Is(err, fs.ErrNotExist) && s.Remote {
 		return exit.With(exit.Failure, unsharedAdvice, errors.Join(err, s.forget()))
 	} else if err != nil && ctx.Err() == nil {

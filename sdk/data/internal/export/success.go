@@ -89,7 +89,7 @@ func (d Destination) isOwnSuccess(ctx context.Context) bool {
 	return ok && history.IsSuccessOf(ctx, d.Claim.Owner, written)
 }
 
-// lastSuccess returns a job's history, and when _SUCCESS was written. ok is false if either is missing.
+// lastSuccess returns the history, and when _SUCCESS was written. ok is false if one is missing.
 func (d Destination) lastSuccess(ctx context.Context) (_ claim.History, written time.Time, ok bool) {
 	if d.Tables == "" || !d.Claim.Owner.IsJob() {
 		return claim.History{}, written, false
