@@ -70,7 +70,9 @@ func (s *Stream) sortOut(
 			runs[l.Fence] = true
 		case !has && l.Fence.Index > s.connectedIndex: // the outbox gets its grant, and any revocation
 		case found && !l.Revoked:
-			unsent = append(unsent, inherited[at])
+			g := inherited[at]
+			g.MayOverlap = g.MayOverlap && !l.Limited // a limit may have been set since the grant
+			unsent = append(unsent, g)
 		default:
 			unknown = append(unknown, l)
 		}

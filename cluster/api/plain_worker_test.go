@@ -133,3 +133,16 @@ func TestPlain_JobsHaveAPriorityAndProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestPlain_ATaskThatWaitsForAPollHeedsANewLimit(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	session := w.poll("0").Session
+	w.plainOK("/v1/jobs", `{"task":"a"}`)
+	limit := `{"limit":{"scope":"TASK","name":"a","kind":"CONCURRENCY","n":1}}`
+	w.plainOK("/fanfold.v1.Fanfold/SetLimit", "%s", limit)
+	poll := fmt.Sprintf(`{"session":%q,"worker":"w","tasks":["a"],"queues":{"default":2}}`, session)
+	if _, body := w.plain("POST", "/v1/worker/poll", poll); !strings.Contains(body, `"exclusive":true`) {
+		t.Errorf("the poll has returned %s", body)
+	}
+}

@@ -85,6 +85,9 @@ takes minutes. As a control, the other binary is also compared with itself.`,
 					config.Rounds = steadyRounds
 				}
 			}
+			if slices.Contains(args, "fleet") && (cmd.Flags().Changed("clients") || cmd.Flags().Changed("payload")) {
+				a.Note("fleet ignores --clients and --payload: it always has 256 clients and inputs of 1 KB")
+			}
 			config.Workloads = args
 			config.Note = a.Note
 			dir, err := os.MkdirTemp(config.Dir, "fanfold-bench-")
