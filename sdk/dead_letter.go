@@ -95,6 +95,11 @@ type RedriveConfig struct {
 // It replays the dead-letter queue: it retries or discards the selected jobs, oldest first, at a
 // limited rate. The redrive runs in the cluster and survives failovers. It ends when it has processed
 // the jobs that were dead when it started, or on [Client.StopRedrive]. It does not retry a job twice.
+//
+// A job that cannot be retried is skipped and counted as refused, as when another job holds its
+// unique key. But the redrive waits while an older job holds a keep-latest key, a quota of jobs is
+// reached or the queue is draining. It postpones the jobs of busy schedules until it has retried
+// all others, and then runs them one at a time.
 func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string, err error) {
 	id = NewJobID()
 	if cfg.Jobs < 0 || cfg.Period < 0 {

@@ -33,6 +33,10 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 // It returns [ErrNotEnded] for an unfinished job. It logs a warning if the retry repeats effects that
 // were not compensated, such as the earlier runs of a loop, or if another job has taken its [JobKey].
 //
+// If a race has failed, all its branches resume, except one whose fallback has already produced a
+// result or started a map, a fold or child jobs. A fold over a map starts over if the race had
+// continued without it.
+//
 //go:noinline
 func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
 
@@ -216,6 +220,14 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 //
 // from can also be a journal entry, as for [Client.RetryFrom]. The fork then takes over the entries
 // before it.
+//
+// The losers of a race whose result is reused do not run, even with [LetRun]. A fork of a fork
+// cannot run the steps that the first fork reused or left out, nor decide their branches again. The
+// original lists its latest 20 forks.
+//
+// A fork cannot replace a job that is running, has succeeded or is a compensation, nor replace a
+// job with a new input that none of its steps reads. If a replacement fails, a second one replaces
+// both jobs, and a retry of the original marks the replacement as replaced.
 func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
 	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
 	for _, o := range opts {

@@ -303,6 +303,11 @@ func NewView[T any](name string) *View[T] {
 // Publish replaces the view's value in the running task's job. The value is kept with the job
 // whatever the task's outcome. It may have 64 KiB of JSON, and a job may have 16 views. Publish
 // panics outside a task.
+//
+// In a replay, a durable function publishes only the last value that its body has set, when it
+// reaches its first new step or wait, or returns. An error of that publication is logged. If a
+// recorded step has published a later value, that value stays, provided that the worker's token may
+// read views. After a retry or a replay, a follower can get the same value again.
 func (w *View[T]) Publish(ctx context.Context, v T) error {
 	return publish(ctx, w.name, v)
 }

@@ -194,6 +194,9 @@ func (c *Client) awaitReply(ctx context.Context, id string) ([]byte, error) {
 //
 // Reply does nothing if to is a timeout or a plain signal. A task may send 1,000 replies with 256
 // KiB in total ([ErrTooLarge]). Reply panics outside a task.
+//
+// A durable function commits up to 100 replies together. They reach their callers before the
+// function runs a step, starts a call, blocks or returns.
 func (r *Request[In, Out]) Reply(ctx context.Context, to Received[In], out Out) error {
 	return reply(ctx, r.name, to.Request, (*Out)(nil), out)
 }

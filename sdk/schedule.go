@@ -17,6 +17,13 @@ import (
 // Schedule defines periodic (cron) jobs. Each scheduled run, which the API calls a tick, creates
 // one job, regardless of failovers. Set exactly one of Cron and Every. The zero value of the other
 // fields selects their defaults.
+//
+// A change of timing recomputes the runs from the current time, but a run that jitter has delayed
+// still fires. A start time within a minute of the current time does not shift an existing
+// schedule. Switching away from [OverlapQueueOne] drops a deferred run.
+//
+// If new time zone rules move runs into the past, the newest of them fires at once. If most nodes'
+// clocks are reset, cron schedules follow after ten seconds, and never repeat a run.
 type Schedule struct {
 	// Name identifies the schedule in the client's namespace. Setting the same name again updates
 	// it.

@@ -65,6 +65,10 @@ type StreamEvent[T any] struct {
 // sent within 100 ms. If Append returns nil, the value is stored before the step's result, and before
 // [Save] and [Once] return. A handler may ignore an error, and continue without that value. If it
 // returns [ErrStreamFull] or [ErrTooLarge], it fails permanently.
+//
+// A value belongs to the innermost Once whose context it was appended with, so give concurrent work
+// its own Once. The values of a failed Once stay until the next attempt, even if it is called
+// again: return its error instead.
 func (s *Stream[T]) Append(ctx context.Context, v T) error {
 	return appendValue(ctx, streams.Key{Name: s.name}, v)
 }

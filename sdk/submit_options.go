@@ -296,6 +296,9 @@ func Throttle(key string, d time.Duration) SubmitOption {
 // The job starts d after the last submission, with that submission's input, but no later than the
 // given maximum after the first; 0 means no maximum. A submission after the job has started begins
 // a new wait.
+//
+// If a client repeats an earlier submission, as after a lost response, the old input does not come
+// back: the cluster recognizes the last 32 submissions for 24 hours.
 func Debounce(key string, d, most time.Duration) SubmitOption {
 	checkUnit("Debounce", d)
 	bad := d <= 0 || most < 0 || key == ""

@@ -198,6 +198,12 @@ type Some[T any] struct {
 //
 // The losing branches are canceled and compensated ([WithUndo]), unless the race has [LetRun]. A
 // branch that fails is ignored as long as another can still succeed.
+//
+// Branches that begin with a wait for a signal form a select: the oldest signal chooses its branch,
+// and the others stop waiting. [SomeOf] consumes the n oldest signals that are for different
+// branches, and with LetRun every branch consumes its own. A branch that begins with a task, or has
+// a second wait, is outside the select. If it can still win when the chosen branch fails, the race
+// continues, and the signal counts as consumed.
 func FirstOf[T any](values []Ref[T], opts ...SomeOption) Ref[T] {
 	return Ref[T]{at: addFirst(caller(1), anchorsOf(values), opts)}
 }
@@ -263,6 +269,9 @@ func addSome(at, verb string, n int, values []anchor, opts []SomeOption) anchor 
 
 // LetRun lets the losing branches of [FirstOf] or [SomeOf] run to their end, without compensation.
 // The job finishes after them, and their failure does not fail it.
+//
+// If the race is inside another race, its losers are canceled only if it is itself on a losing
+// branch of the outer one.
 func LetRun() SomeOnly {
 	return func(s *settings) { s.options.LetRun = true }
 }

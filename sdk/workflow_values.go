@@ -173,6 +173,12 @@ func constant(near Anchor, at string, typ, v any) anchor {
 // field runs only while the workflow is built, on sample values, so it cannot compute anything. A
 // function that is seen to choose between fields is a build error. An assignment to the field has
 // no effect on jobs: it logs a warning, and is an error in [Check].
+//
+// If the struct has JSON methods, a sample shows where they store the field. It is a build error if
+// they transform the field, or write it under a name that they do not read. If the sample does not
+// show the field, its usual name applies with a warning, or in a nested struct a build error. A
+// time that the struct reads only in its own layout can be passed to tasks, but not to [Switch],
+// [About] or [Into].
 func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
 	return Ref[F]{at: pickField(v.at, caller(1), selectorOf(field))}
 }

@@ -41,6 +41,21 @@ func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out
 // added, with a warning. A job can thus take both sides of a changed branch. Where it cannot
 // continue, the job fails and is compensated.
 //
+// In detail, a function from New differs in these ways:
+//
+//   - Entries are found by their name, and by how often that name has occurred. If a duration
+//     changes, the recorded one applies.
+//   - [Changed] turns true at its first call after the journal's last entry, even if it was false
+//     in an earlier place. [Adopted] records nothing.
+//   - The job fails if operations are reordered or misused, an input or a type changes, or the
+//     journal is full. A panic in the body fails the attempt.
+//   - With the body's context, [sdk.Key] returns one key for the whole function. All steps share
+//     one checkpoint.
+//   - Any signal that is left in the inbox starts the next job for the unique key, which inherits
+//     them all.
+//   - A message that has changed after a rewind may be dropped. One that meets a quota or a full
+//     inbox fails the attempt.
+//
 // Deprecated: Use [Define]. If jobs are in flight, run [Check] with the new declaration before you
 // deploy it.
 func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {

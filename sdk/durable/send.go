@@ -22,6 +22,10 @@ import (
 // of a [Step]. The step's name is "send" and that of the signal. It uses [sdk.ClientOf].
 //
 // In a function from [Define], it waits at a quota or a full inbox, without a slot.
+//
+// That wait has a backoff of up to about 30 seconds. It uses up attempts only if the recipient with
+// the full inbox is itself waiting for the sender, or if a request has already waited for its
+// timeout. All waiting senders together can exceed a quota by at most 100,000 jobs and 256 MiB.
 func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T) error {
 	_, err := message{step: "send " + signal.Name(), signal: signal.Name(), to: to, typ: reflect.TypeFor[T](), value: v}.send(ctx)
 	return err

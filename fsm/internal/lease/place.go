@@ -69,6 +69,13 @@ func CurrentPlace(t *txn.Tx, j *job.Job, step uint32) job.Place {
 }
 
 // NextPlace returns the place of the work that follows, in the same job, the work done at p.
+//
+// A step inherits the place of the dependency that finished last, a child job that of its caller,
+// and a compensation that of the failed step, or else the job's latest. A caller that resumes keeps
+// its own, and gains those that its child has obtained in other queues; from an EachJob, only the
+// one in the queue of the children's first step. A released task, and a map item after a backoff,
+// keep their places. A job has places in the nine queues that it has used last. Toward MaxHops, a
+// map or an EachJob counts once for each item, up to 20, and parallel branches count separately.
 func NextPlace(t *txn.Tx, p job.Place) job.Place {
 	if !p.Exists() {
 		return p
