@@ -27,7 +27,8 @@ func (f *Facts) isBlocked(s *fsm.ScheduleView) bool {
 }
 
 // standsStill reports whether the job that blocks a schedule makes no progress, in itself or a
-// child.
+// child. That is so if the job is stuck, waits for a signal, or has blockedAfter of a wait left. A
+// long attempt of a task without a usual duration must also have held up minLostRuns runs.
 func (f *Facts) standsStill(s *fsm.ScheduleView) bool {
 	h := f.holdups[s.Holding.Job]
 	if h.Attempt.SinceMS != 0 {
@@ -79,6 +80,10 @@ func (f *Facts) heldKeys() []found {
 
 // keyLine returns nil if the wait is short, or is what the holder's delay, signal or limit asks
 // for. q is the queue in which the first waiting job would start.
+//
+// A line is listed after backedUpAfter if its holder is paused or has failed, and after blockedAfter
+// if the holder runs or is queued. With a latency target, any such line is severe once it is late.
+// With the default target, a late line is severe only if its holder is stuck or the line grows.
 func (f *Facts) keyLine(q *apiv1.Queue, line fsm.KeyLine) *apiv1.Problem {
 	h := line.Holdup
 	moves := (h.Queued || h.Attempt.SinceMS != 0) && !line.Limited

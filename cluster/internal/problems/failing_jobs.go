@@ -15,6 +15,10 @@ import (
 
 // A job can fail without a failed attempt, as when it times out while it waits for a signal. So the
 // jobs of each workflow are divided into episodes too.
+//
+// A failed child job does not count unless it is detached: its parent either handles the failure, or
+// fails and counts as one job. Nor do canceled jobs, compensations, and a job that fails again after
+// a retry.
 
 // jobRule reports 5 failed jobs of 5, 8 of 20, or 24 of 100. Its share is twice that of taskRule,
 // which a workflow with a steady 5% of failures would reach by chance every few thousand jobs. Its

@@ -23,6 +23,8 @@ const (
 )
 
 // failingWorkers names each worker that fails what others complete, with the task that it fails most.
+// To show that the worker is the cause, another worker must have started and completed a task of that
+// name between two of its failures.
 func (f *Facts) failingWorkers() (all []found) {
 	seen := map[uint64]bool{}
 	mostFirst := func(a, b fsm.FailingWorker) int {

@@ -98,7 +98,8 @@ func (f *Facts) keepsRetrying(r *fsm.RouteCensus) *apiv1.Problem {
 }
 
 // retriesAreSevere reports whether the tasks that keep retrying are a large share of their name's
-// work.
+// work: over a tenth, compared with the successes between the first and the latest failure of the
+// task that has failed most. A lone retry is severe only after hungAfter without such a success.
 func (f *Facts) retriesAreSevere(r *fsm.RouteCensus) bool {
 	if f.badInputs(r.Task) > 0 {
 		return false

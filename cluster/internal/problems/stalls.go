@@ -32,7 +32,9 @@ func (f *Facts) stalled(task string, t fsm.WaitingTask) bool {
 	return f.hung(t.Holder)
 }
 
-// hung reports whether an attempt has run for so long that it is not about to end.
+// hung reports whether an attempt has run for so long that it is not about to end. A task
+// without a recent success has no usual duration. Its attempt counts as hung after hungAfter, unless
+// a timeout or a heartbeat timeout will end it.
 func (f *Facts) hung(a fsm.SlotHolder) bool {
 	if !f.lasts(a.SinceMS, hungAfter) {
 		return false
@@ -44,6 +46,7 @@ func (f *Facts) hung(a fsm.SlotHolder) bool {
 }
 
 // stuck reports whether the job that holds a key or a schedule needs an operator to continue.
+// The job is judged by the cause that `fanfold explain` gives, which may lie in a child job.
 func (f *Facts) stuck(h fsm.Holdup) bool {
 	return h.Stuck || f.hung(h.Attempt) || f.lasts(h.PausedMS, stalledAfter) || h.Failures >= minRetryFailures
 }

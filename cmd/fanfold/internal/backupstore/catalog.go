@@ -175,7 +175,8 @@ func (repo *Repository) Choose(ctx context.Context, s Selection) (string, error)
 		return known && inTime && mayBelong
 	})
 	// The newest backup may be of an empty cluster, which nodes bootstrapped after they lost their
-	// disks.
+	// disks. A second cluster only causes a warning if all its backups are later than s.Until, or if
+	// one of the two has only backups of a stopped node's disk.
 	if err := repo.mixed(filter(candidates, func(b Backup) bool { return !b.stopped })); err != nil && s.OneCluster {
 		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
 	}
