@@ -243,8 +243,6 @@ func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 	if err := stream.Send(nil); err != nil { // send the header, so that the client detects a broken connection at once
 		return err
 	}
-	calls := submitCalls{s: s, stream: stream, request: connect.NewRequest[apiv1.SubmitJobsRequest](nil)}
-	defer calls.release()
 	for {
 		req, err := stream.Receive()
 		if errors.Is(err, io.EOF) || err != nil && serving.Err() != nil {
@@ -253,7 +251,7 @@ func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 		if err != nil {
 			return err
 		}
-		if err := calls.answer(ctx, req); err != nil || !lasts {
+		if err := s.answerSubmit(ctx, stream, req); err != nil || !lasts {
 			return err
 		}
 	}
@@ -275,40 +273,14 @@ func stopReading(ctx, serving context.Context) (release func()) {
 	}
 }
 
-// submitSlack is how much later than submitTimeout a message may time out.
-const submitSlack = submitTimeout / 10
-
-// submitCalls answers the messages of one SubmitStream. A client of a fleet sends one job in each, so
-// messages that arrive within submitSlack share a context, and all share a request's headers.
-type submitCalls struct {
-	s       *server
-	stream  *submitStream
-	request *connect.Request[apiv1.SubmitJobsRequest]
-
-	limited context.Context
-	cancel  context.CancelFunc
-	since   time.Time // when limited was created
-}
-
-func (c *submitCalls) answer(ctx context.Context, req *apiv1.SubmitJobsRequest) error {
-	if time.Since(c.since) > submitSlack {
-		c.release()
-		c.since = time.Now()
-		c.limited, c.cancel = context.WithTimeout(ctx, submitTimeout+submitSlack)
-	}
-	c.request.Msg = req
-	res, err := onLeader(c.limited, c.s, c.request, apiv1connect.FanfoldClient.SubmitJobs, c.s.submitJobs)
-	c.request.Msg = nil // an idle stream must not keep it
+func (s *server) answerSubmit(ctx context.Context, stream *submitStream, req *apiv1.SubmitJobsRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	res, err := onLeader(ctx, s, connect.NewRequest(req), apiv1connect.FanfoldClient.SubmitJobs, s.submitJobs)
 	if err != nil {
 		return err
 	}
-	return c.stream.Send(res.Msg)
-}
-
-func (c *submitCalls) release() {
-	if c.cancel != nil {
-		c.cancel()
-	}
+	return stream.Send(res.Msg)
 }
 
 // submitWithWarnings is submitJobs plus a warning for each task that no connected worker runs.

@@ -18,7 +18,7 @@ const WriteTimeout = 30 * time.Second
 func Duplex(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 1 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/connect+") {
-			own := &duplexWriter{ResponseWriter: w, control: http.NewResponseController(w)}
+			own := &duplexWriter{w, http.NewResponseController(w)}
 			if err := own.control.EnableFullDuplex(); err != nil {
 				http.Error(w, err.Error(), http.StatusHTTPVersionNotSupported)
 				return
@@ -37,19 +37,11 @@ func Duplex(next http.Handler) http.Handler {
 type duplexWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
-	renewed time.Time // when the write deadline was last set
 }
 
-// deadlineSlack is how much later than WriteTimeout a write may fail. Moving the deadline for every
-// write would take 3% of a busy node's CPU time.
-const deadlineSlack = time.Second
-
 func (w *duplexWriter) Write(b []byte) (int, error) {
-	if time.Since(w.renewed) > deadlineSlack {
-		w.renewed = time.Now()
-		if err := w.control.SetWriteDeadline(w.renewed.Add(WriteTimeout + deadlineSlack)); err != nil {
-			return 0, err
-		}
+	if err := w.control.SetWriteDeadline(time.Now().Add(WriteTimeout)); err != nil {
+		return 0, err
 	}
 	return w.ResponseWriter.Write(b)
 }
