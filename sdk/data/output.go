@@ -336,8 +336,10 @@ func (o *output) start(ctx context.Context, in exportInput) (export.Destination,
 // prepare lists the files to stage.
 func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, error) {
 	d, err := o.start(ctx, in)
-	if err == nil {
-		err = o.withdrawSuccess(whileProbed(ctx, d, in.Probe), d)
+	// An export with a probe leaves _SUCCESS until it has the turn. Before that, a later export does
+	// not wait for it, and may finish while this worker is suspended.
+	if err == nil && in.Probe == "" {
+		err = o.withdrawSuccess(ctx, d)
 	}
 	if err != nil || !d.Stages() {
 		return []partition{}, err

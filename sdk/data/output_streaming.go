@@ -36,14 +36,6 @@ func supersede(ctx context.Context, d export.Destination, in exportInput) error 
 	return store.Concurrently(len(in.Earlier), func(i int) error { return d.Store.Remove(ctx, in.Earlier[i]) })
 }
 
-// whileProbed returns a context whose delayed changes are dropped once the probe, if any, is gone.
-func whileProbed(ctx context.Context, d export.Destination, probe string) context.Context {
-	if probe == "" {
-		return ctx
-	}
-	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) { return store.HasFile(ctx, d.Store, probe) })
-}
-
 // checkProbe fails unless the destination has the file that the submitter has put there, if any.
 func checkProbe(ctx context.Context, d export.Destination, probe string) error {
 	if probe == "" {

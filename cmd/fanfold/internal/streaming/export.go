@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,33 +64,48 @@ func (c *Config) workersWrite() bool { return c.Remote && strings.Contains(c.Out
 
 // writeOutput writes the result to --output.
 func (s *session) writeOutput(ctx context.Context, result table) error {
-	if s.workersWrite() {
-		err := s.export(ctx, result)
-		reason, ok := errors.AsType[notExported](err)
-		if !ok || ctx.Err() != nil {
-			return err
-		}
-		fmt.Fprintln(s.Err, "note: the output passes through this machine, because", output.OneLine(reason.Error()))
+	if !strings.Contains(s.Output, "://") {
+		_, err := result.Write(ctx, s.Output, layouts[s.Compress])
+		return err
 	}
-	if strings.Contains(s.Output, "://") {
-		if err := s.revokeExports(ctx); err != nil {
-			return err
-		}
-	}
-	_, err := result.Write(ctx, s.Output, layouts[s.Compress])
-	return err
-}
-
-// revokeExports deletes the probes in the output, without which no export job changes it. The job of
-// a killed command may still be queued, and would later replace this output with an older one.
-func (s *session) revokeExports(ctx context.Context) error {
 	destination, err := data.Open(s.Output)
 	if err != nil {
 		return err
 	}
+	earlier, err := listProbes(ctx, destination)
+	if err != nil {
+		return err
+	}
+	if s.workersWrite() {
+		err := s.export(ctx, destination, result, earlier)
+		reason, ok := errors.AsType[notExported](err)
+		if !ok || ctx.Err() != nil {
+			return err
+		}
+		if err := s.yieldToLater(ctx, destination, earlier); err != nil {
+			return err
+		}
+		fmt.Fprintln(s.Err, "note: the output passes through this machine, because", output.OneLine(reason.Error()))
+	}
+	// Without its probe, an export job changes nothing. The job of a killed command may still be
+	// queued, and would later replace this output with an older one.
+	for _, probe := range earlier {
+		if err := destination.Remove(ctx, probe); err != nil {
+			return err
+		}
+	}
+	_, err = result.Write(ctx, s.Output, layouts[s.Compress])
+	return err
+}
+
+// yieldToLater fails if another command has submitted an export since the earlier probes were listed.
+// This process takes no turn, so it would make that export fail, or mix its parts with the newer ones.
+func (s *session) yieldToLater(ctx context.Context, destination data.Store, earlier []string) error {
 	probes, err := listProbes(ctx, destination)
-	for _, probe := range probes {
-		err = cmp.Or(err, destination.Remove(ctx, probe))
+	own := streamexport.ProbeName(s.checkpoint.Export)
+	isLater := func(probe string) bool { return probe != own && !slices.Contains(earlier, probe) }
+	if slices.ContainsFunc(probes, isLater) {
+		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
 	}
 	return err
 }
@@ -110,13 +126,9 @@ func listProbes(ctx context.Context, destination data.Store) (probes []string, _
 }
 
 // export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
-func (s *session) export(ctx context.Context, result table) (err error) {
+func (s *session) export(ctx context.Context, destination data.Store, result table, earlier []string) (err error) {
 	if s.lacksExporter(ctx) {
 		return errNoExporter
-	}
-	destination, err := data.Open(s.Output)
-	if err != nil {
-		return err
 	}
 	id := sdk.NewJobID()
 	s.checkpoint.Export = id
@@ -133,9 +145,8 @@ func (s *session) export(ctx context.Context, result table) (err error) {
 			err = stopErr
 		}
 	}()
-	request := streamexport.Request{Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id)}
-	if request.Earlier, err = listProbes(ctx, destination); err != nil {
-		return err
+	request := streamexport.Request{
+		Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id), Earlier: earlier,
 	}
 	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
 		return err
@@ -163,7 +174,7 @@ func isTakenOver(ctx context.Context, destination data.Store, probe string, fail
 	for range destination.List(ctx, probe) {
 		return false
 	}
-	return true // see revokeExports
+	return true // a later command has deleted the probe
 }
 
 // awaitExport returns the files of the export, unless it fails or stays blocked.

@@ -398,6 +398,50 @@ func TestExport_OfAKilledCommandReplacesNoLaterOutput(t *testing.T) {
 	}
 }
 
+func TestExport_SubmitterYieldsToALaterExport(t *testing.T) {
+	onRig(t, func(r *rig) {
+		request := streamexport.Request{Table: data.Stored{Store: "split://work"}, Folder: testOutput}
+		request.Probe = streamexport.ProbeName(sdk.NewJobID())
+		r.onCreate = func(_ context.Context, name string) error {
+			if !strings.HasPrefix(name, "out/") {
+				return nil
+			}
+			// The later command begins while the workers fail to write the output of the first.
+			err := upload(r.Context(), splitStore{r, "out"}, request.Probe, strings.NewReader(""))
+			return errors.Join(err, fs.ErrPermission)
+		}
+		r.startWorker(false)
+		if err := Run(r.Context(), r.config); !errors.Is(err, errTakenOver) || len(r.submitted) > 0 {
+			r.Errorf("the command has written %q, and returned %v", r.submitted, err)
+		}
+		delayed := newExport("later", data.AsLines, false)
+		r.cluster.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"later": 1}}, delayed)
+		later, err := delayed.Submit(r.Context(), r.cluster.Client(), request)
+		r.must(err)
+		_, err = later.Await(r.Context())
+		r.must(err)
+	})
+}
+
+func TestExport_LeavesSuccessUntilItsTurn(t *testing.T) {
+	onRig(t, func(r *rig) {
+		ctx, interrupt := context.WithCancel(r.Context())
+		r.onCreate = func(ctx context.Context, name string) error {
+			if strings.HasPrefix(name, "work/jobs/") { // another export finishes during the map-reduce
+				return upload(r.Context(), splitStore{r, "out"}, "_SUCCESS", strings.NewReader(""))
+			}
+			interrupt() // the export is about to write its claim
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		r.startWorker(false)
+		err := Run(ctx, r.config)
+		if _, found := r.files("out")["_SUCCESS"]; err == nil || !found || len(r.states()) != 1 {
+			r.Errorf("the export is %v, with _SUCCESS: %v; the command returned %v", r.states(), found, err)
+		}
+	})
+}
+
 func TestRun_WarnsAtThePlanIfItCannotSeeTheStore(t *testing.T) {
 	for elsewhere, want := range map[string]bool{"work": true, "": false} {
 		onRig(t, func(r *rig) {
