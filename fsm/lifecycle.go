@@ -297,7 +297,6 @@ func (features) JobReopened(t *kernel.Tx, j *job.Job) {
 	if batches.Member(j) {
 		batches.In(t).JobReopened(j)
 	}
-	manage.TakeBackWork(t.Core(), j, dead.In(t).EndUndone)
 	t.TallyIn(j)
 	stream.JobReopened(t.Core(), j)
 	schedules.In(t).JobRuns(j)

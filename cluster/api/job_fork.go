@@ -41,8 +41,8 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 	if err != nil {
 		return nil, err
 	}
-	if q.GetReplace() && f.Unread != nil {
-		return nil, f.Unread
+	if q.GetReplace() && f.NoRepair != nil {
+		return nil, f.NoRepair
 	}
 	f.Options.ForkReplaces = q.GetReplace()
 	if scope := s.callScope(ctx); scope != nil {

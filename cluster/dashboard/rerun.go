@@ -91,7 +91,7 @@ func (d *dashboard) forkPage(ctx context.Context, q, form url.Values, state *pag
 		v.Steps = append(v.Steps, v.From)
 	}
 	v.NewID = cmp.Or(form.Get("new_id"), ulid.Make().String())
-	v.Replaces = d.mayReplace(ctx, v.Job, state.cluster)
+	v.Replaces = shouldReplace(v.Job, state.cluster)
 	return v, d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
 		return &apiv1.PreviewRerunRequest{Fork: &apiv1.ForkPreview{From: v.From, Input: input}}
 	})
@@ -114,24 +114,13 @@ func retryable(j *apiv1.JobStatus) bool {
 	return j.GetState() == "FAILURE" || j.GetState() == "CANCELED"
 }
 
-// mayReplace reports whether a fork of a job should mark it as replaced.
-func (d *dashboard) mayReplace(ctx context.Context, j *apiv1.JobStatus, cluster *apiv1.ClusterStatusResponse) bool {
-	if !retryable(j) || j.GetUndoOf() != "" || cluster.GetClusterVersion() < fsm.VersionForks {
-		return false
-	}
-	for range maxRelatives { // an earlier replacement must have failed too
-		if j.GetReplacedBy() == "" {
-			return retryable(j)
-		}
-		var err error
-		if j, err = d.getJob(ctx, j.GetReplacedBy(), j.GetNamespace()); err != nil {
-			return false
-		}
-	}
-	return false
+// shouldReplace reports whether a fork of a job should mark it as replaced. The cluster rejects
+// that fork if the job already has the mark.
+func shouldReplace(j *apiv1.JobStatus, cluster *apiv1.ClusterStatusResponse) bool {
+	return retryable(j) && j.GetUndoOf() == "" && cluster.GetClusterVersion() >= fsm.VersionForks
 }
 
-// maxRelatives limits a walk along a job's ancestors or replacements.
+// maxRelatives limits a walk along a job's ancestors.
 const maxRelatives = 64
 
 // replaced reports whether a job or one of its ancestors was replaced by a fork.

@@ -24,9 +24,9 @@ type Fork struct {
 	Plan []RerunStep
 	// Warnings name the work that the fork may do a second time.
 	Warnings []string
-	// Unread is set if the fork has a new input that none of its steps reads. Such a fork repairs
-	// nothing, so it must not replace the original.
-	Unread *refusal.Refusal
+	// NoRepair is set if the fork must not replace the original: none of its steps reads its new
+	// input, or it would repeat the work of a child's replacement.
+	NoRepair *refusal.Refusal
 }
 
 // forkDoc is the input of a forked job; see dag.Graph.Fork.

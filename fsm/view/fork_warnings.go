@@ -75,12 +75,6 @@ func (w *effectsWalk) noteForks(j *job.Job) {
 	if warning := w.v.forksWarning(j); warning != "" && !slices.Contains(w.forked.items, warning) {
 		w.forked.add(maxEffectsNamed, warning)
 	}
-	// The walk may let one child of a list stand for all, and so miss the one that was replaced.
-	if id, ok := record.JobIDOf(j.Opts.ReplacedDescendant); ok {
-		if below := w.family.Job(id); below != nil && len(below.Opts.ReplacedBy) > 0 && j.ID == w.asked {
-			w.noteForks(below)
-		}
-	}
 }
 
 // checkFork fills in what a fork may do a second time, and what a new input does not reach. input
@@ -104,9 +98,15 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 		if j.State == record.JobSuccess || !p.actions[i].Runs() || s.Finally || s.Name == cut.GetStep() {
 			continue
 		}
+		if h.Began && (s.Child() || s.Function()) { // the mark does not say which step has that child
+			f.NoRepair = manage.RefuseReplacedDescendant(j)
+		}
 		if why := manage.PossibleEffect(family, j, uint32(i), h, uncompensated); why != "" {
 			repeats.add(maxEffectsNamed, "step "+s.Name+", because "+why)
 		}
+	}
+	if f.NoRepair != nil {
+		f.Warnings = append(f.Warnings, f.NoRepair.Message)
 	}
 	if list := repeats.String(); list != "" {
 		f.Warnings = append(f.Warnings, "the new job has new idempotency keys, and may repeat the effect of "+list)
@@ -118,8 +118,9 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 	if change == nil {
 		return
 	}
-	if f.Unread = change.RefuseUnread(j); f.Unread != nil {
-		f.Warnings = append(f.Warnings, f.Unread.Message)
+	if unread := change.RefuseUnread(j); unread != nil {
+		f.NoRepair = unread
+		f.Warnings = append(f.Warnings, unread.Message)
 	} else {
 		f.Warnings = append(f.Warnings, outdatedWarnings("fork", family, j, change)...)
 	}

@@ -74,8 +74,21 @@ func TestFork_OfAChildLetsItsParentContinueOnlyWithItsResult(t *testing.T) {
 	s.forkFrom = s.childOf(jobA, 0)
 	s.do("pay(2)", s.replacement("fork", "2"))
 	s.rejects(retryWith(jobA, ""), "--result")
+
+	result := map[string][]byte{"child": []byte("2")}
+	v := s.M.View()
+	if f, err := v.Fork(jobA, "", nil, nil); err != nil || f.NoRepair == nil {
+		t.Errorf("a fork that runs the child again may replace the parent: %v", err)
+	}
+	if f, err := v.Fork(jobA, "mail", nil, result); err != nil || f.NoRepair != nil {
+		t.Errorf("a fork with the child's result may not replace the parent: %v", err)
+	}
+	v.Close()
+
+	s.do("", fsmtest.Purge(s.forkFrom))
+	s.rejects(retryWith(jobA, ""), "--result")
 	s.forkFrom = jobA
-	s.do("mail(2)", s.fork("rest", "mail", "", map[string][]byte{"child": []byte("2")}))
+	s.do("mail(2)", s.fork("rest", "mail", "", result))
 }
 
 func TestFork_DoesNotReplaceAJobThatWasRetriedMeanwhile(t *testing.T) {
@@ -87,15 +100,17 @@ func TestFork_DoesNotReplaceAJobThatWasRetriedMeanwhile(t *testing.T) {
 	s.rejects(late, "only a failed or canceled job")
 }
 
-func TestFork_OnlyTheLatestRepairStaysInTheDeadLetterQueue(t *testing.T) {
+func TestFork_ThatPaidAndThenFailedKeepsTheWork(t *testing.T) {
 	s := newUndoScenario(t, meta.Version)
-	s.dies = nameSet("pay")
-	s.do("pay(1)", s.submit("1", payout))
-	s.do("pay(2)", s.replacement("first", "2"))
-	s.do("pay(3)", s.replacement("second", "3"))
-	s.do("pay'(4)", retryWith(jobA, "4"))
+	s.dies = nameSet("pay(1)", "mail")
+	s.do("pay(1)", s.submit("1", func(b *dag.Builder) {
+		b.Output(b.Task("mail", plainStep(b.Task("pay", plainStep(in)))))
+	}))
+	s.do("pay(2) mail(pay1)", s.replacement("first", "2"))
+	s.rejects(retryWith(jobA, ""), "retry it or fork it instead")
+	s.rejects(s.replacement("second", "3"), "retry it or fork it instead")
 	s.dies = nil
-	s.do("pay'(4)", redrive(&fsmpb.StartRedrive{}))
+	s.do("mail(pay1)", redrive(&fsmpb.StartRedrive{}))
 }
 
 func TestFork_RetriesLeaveTheFamilyOfAReplacedJobAlone(t *testing.T) {

@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"cmp"
+
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -11,8 +13,9 @@ import (
 
 // A fork does the work of its original under other idempotency keys, so a later retry of the
 // original does it twice. The original therefore records its forks, and a retry warns of them. A
-// fork may also replace the original, which can then be retried only if the fork fails. All of
-// this is stored in the original's options, so it outlives a fork that retention deletes first.
+// fork may also replace the original, which then never runs again: even a fork that fails may have
+// done a part of the work. All of this is stored in the original's options, so it outlives a fork
+// that retention deletes first.
 
 // maxForksKept limits the forks that a job records.
 const maxForksKept = 20
@@ -33,63 +36,50 @@ func MayReplace(t *txn.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refus
 		return refusal.New(refusal.CodeConflict,
 			"job %s compensates another job, and cannot be replaced: retry it instead", original.ID)
 	default:
-		return mayTakeOver(t, original)
+		return mayTakeWork(t, original)
 	}
 }
 
-// mayTakeOver rejects new work for a job whose replacement is running or may have succeeded.
-func mayTakeOver(a Ancestry, j *job.Job) *refusal.Refusal {
+// mayTakeWork rejects new work for a job if it or an ancestor was replaced, and says how to go on.
+func mayTakeWork(a Ancestry, j *job.Job) *refusal.Refusal {
 	replaced := ReplacedAbove(a, j)
-	if replaced == nil || replaced.ID == j.ID && failedReplacement(a, j) != nil {
+	if replaced == nil {
 		return nil
 	}
 	r := refuseReplaced(j, replaced)
 	if lookup(a, replaced.Opts.ReplacedBy) == nil {
-		r.Message += ", which has been deleted. If that job did not do the work, " +
+		r.Message += ", which has been deleted. If neither that job nor a fork of it did the work, " +
 			"run `fanfold job fork " + j.ID.String() + "` without --replace"
+	} else {
+		r.Message += ". If that job has failed too, retry it or fork it instead"
 	}
 	return r
 }
 
-// MayRetryReplaced rejects a retry that would do the work of a replacement that is running or may
-// have succeeded. The replacement may be that of j, of an ancestor, or of a descendant.
+// MayRetryReplaced rejects a retry that would do the work of a replacement. The replacement may be
+// that of j, of an ancestor, or of a descendant.
 func MayRetryReplaced(a Ancestry, j *job.Job) *refusal.Refusal {
 	if !a.Since(meta.VersionForks) {
 		return nil
 	}
-	if r := mayTakeOver(a, j); r != nil {
-		return r
-	}
-	below := lookup(a, j.Opts.ReplacedDescendant)
-	if below == nil || len(below.Opts.ReplacedBy) == 0 || failedReplacement(a, below) != nil {
+	return cmp.Or(mayTakeWork(a, j), RefuseReplacedDescendant(j))
+}
+
+// RefuseReplacedDescendant rejects running the children of j again, if one of them was replaced. A
+// redrive stores the text, so it must not change.
+func RefuseReplacedDescendant(j *job.Job) *refusal.Refusal {
+	below, ok := record.JobIDOf(j.Opts.ReplacedDescendant)
+	if !ok {
 		return nil
 	}
-	fork, _ := record.JobIDOf(below.Opts.ReplacedBy)
 	return refusal.New(refusal.CodeConflict,
-		"job %s would resume job %s, which was replaced by job %s. "+
-			"To continue with that job's result, run `fanfold job fork %s --replace --from NEXT --result STEP=VALUE`",
-		j.ID, below.ID, fork, j.ID)
+		"job %s would repeat the work of job %s, which was replaced by a fork. To continue with that fork's result, "+
+			"run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`. "+
+			"If no step is left to run, delete job %[1]s", j.ID, below)
 }
 
-// failedReplacement returns the job that now stands for j, if that has failed or was canceled too.
-func failedReplacement(a Ancestry, j *job.Job) *job.Job {
-	last := j
-	for range maxForksKept { // reused IDs could form a cycle
-		if last = lookup(a, last.Opts.ReplacedBy); last == nil || last.Namespace != j.Namespace {
-			return nil
-		}
-		if len(last.Opts.ReplacedBy) == 0 {
-			break
-		}
-	}
-	if len(last.Opts.ReplacedBy) > 0 || !last.State.Ended() || last.State == record.JobSuccess {
-		return nil
-	}
-	return last
-}
-
-// RecordFork notes a new job in the job that it was forked from, if any. It calls replaced for each
-// job that the fork replaces.
+// RecordFork notes a new job in the job that it was forked from, if any. It calls replaced if the
+// fork replaces that job.
 func RecordFork(t *txn.Tx, fork *job.Job, replaced func(*job.Job)) {
 	if len(fork.Opts.ForkOf) == 0 || !t.Since(meta.VersionForks) {
 		return
@@ -105,14 +95,9 @@ func RecordFork(t *txn.Tx, fork *job.Job, replaced func(*job.Job)) {
 	}
 	original.SetOption(job.OptionForks, append(forks, string(fork.ID[:]))...)
 	t.MarkChanged(original)
-	if !fork.Opts.ForkReplaces {
-		return
-	}
-	for _, j := range []*job.Job{failedReplacement(t, original), original} {
-		if j != nil {
-			markReplaced(t, j, fork)
-			replaced(j)
-		}
+	if fork.Opts.ForkReplaces {
+		markReplaced(t, original, fork)
+		replaced(original)
 	}
 }
 
@@ -128,20 +113,6 @@ func markReplaced(t *txn.Tx, j, by *job.Job) {
 		t.SpendJob(p)
 		p.SetOption(job.OptionReplacedDescendant, string(j.ID[:]))
 	}
-}
-
-// TakeBackWork removes the marks of a job that runs again. If its replacement has failed, j replaces
-// that one in turn, and replaced is called for it.
-func TakeBackWork(t *txn.Tx, j *job.Job, replaced func(*job.Job)) {
-	if len(j.Opts.ReplacedBy) == 0 && len(j.Opts.ReplacedDescendant) == 0 || !t.Since(meta.VersionForks) {
-		return
-	}
-	if fork := failedReplacement(t, j); fork != nil {
-		markReplaced(t, fork, j)
-		replaced(fork)
-	}
-	j.SetOption(job.OptionReplacedBy)
-	j.SetOption(job.OptionReplacedDescendant)
 }
 
 // Lineage returns j and its attached ancestors, from j upwards.
@@ -184,9 +155,8 @@ func MayRetryByFilter(a Ancestry, j *job.Job) *refusal.Refusal {
 	if r := refuseReplaced(j, ReplacedAbove(a, j)); r != nil {
 		return r
 	}
-	if below, ok := record.JobIDOf(j.Opts.ReplacedDescendant); ok && j.State.Ended() {
-		return refusal.New(refusal.CodeConflict,
-			"job %s would resume job %s, which was replaced by a fork: check that, and retry it by its ID", j.ID, below)
+	if j.State.Ended() {
+		return RefuseReplacedDescendant(j)
 	}
 	return nil
 }

@@ -212,8 +212,8 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 runs again.
 
 The original lists its forks, and a retry of it warns of them. If the fork repairs a failed job,
-pass --replace: the original then leaves the dead-letter queue, and can be retried only if the fork
-fails. To correct only the input, use "fanfold job retry --input" instead.
+pass --replace: the original then leaves the dead-letter queue, and can no longer be retried. To
+correct only the input, use "fanfold job retry --input" instead.
 
 The fork reuses the result of every step that succeeded, except the given step, compensated
 steps, and the steps that come after either. All other steps run from their start. A branch that
@@ -240,8 +240,8 @@ func forkWarnings(ctx context.Context, client *apiclient.Client, q *apiv1.Previe
 		return warnings
 	}
 	if parent := job.GetPartOf(); parent != "" {
-		warnings = append(warnings, fmt.Sprintf("the parent job %s does not get the result of a fork, "+
-			"only that of `fanfold job retry %s`", parent, q.Id))
+		warnings = append(warnings, fmt.Sprintf("the parent job %s does not get the result of a fork. To pass it "+
+			"on, run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`", parent))
 	}
 	if !replaces && job.GetReplacedBy() == "" {
 		warnings = append(warnings, fmt.Sprintf("job %s stays in the dead-letter queue, and a retry would do its "+

@@ -107,7 +107,7 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 		rows.Add("fork", "job "+fork)
 	}
 	if by := job.GetReplacedBy(); by != "" {
-		rows.Add("replaced by", "job "+by+" (this job can be retried only if that one fails)")
+		rows.Add("replaced by", "job "+by+" (this job cannot be retried)")
 	}
 	for _, name := range slices.Sorted(maps.Keys(job.GetAttributes())) {
 		rows.Add("attribute", name+"="+job.GetAttributes()[name])
