@@ -216,7 +216,7 @@ func (r Restore) writeMember(dir string, term uint64, who datadir.Identity) erro
 }
 
 // machineRecord is the key of the state machine's metadata record, which contains the cluster ID
-// (docs/internals/records.md).
+// (fsm/record/keys.go).
 var machineRecord = []byte("\x01state")
 
 // assignClusterID gives a closed state a new cluster ID. It writes to the store directly, because

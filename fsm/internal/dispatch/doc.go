@@ -1,7 +1,7 @@
 // Package dispatch decides which worker runs which task next. It is a part of the replicated state
 // machine: while a Raft log entry is applied, other packages tell the Dispatcher which tasks have
 // become runnable and which slots have become free, and Dispatch then matches the two.
-// docs/internals/scheduling.md has the complete rules.
+// docs/internals/scheduling.md gives an overview.
 //
 // # Terms
 //

@@ -1,5 +1,5 @@
 // Package isolation holds the state and the rules of a worker that isolates suspects: tasks that may
-// have crashed workers. docs/internals/scheduling.md describes the whole mechanism.
+// have crashed workers. docs/internals/scheduling.md gives an overview.
 //
 // A trial runs a group of suspects on a worker, its host, that starts nothing else meanwhile. If
 // the host crashes, the group is divided, until the culprit is alone. If the host survives, the

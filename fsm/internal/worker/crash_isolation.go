@@ -21,7 +21,7 @@ import (
 // Running every suspect alone would make recovery from a lost machine take hours.
 //
 // So every suspect counts a crash and runs again as usual, until it is one crash short of its crash
-// limit. Its next run is a trial, apart from ordinary tasks (package trial), and a crash is fatal
+// limit. Its next run is a trial, apart from ordinary tasks (package isolation), and a crash is fatal
 // only if it can be attributed to one task. The price is that a culprit kills more workers than its
 // crash limit allows: one more for each time that its group is divided.
 

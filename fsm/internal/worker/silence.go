@@ -12,7 +12,7 @@ import (
 )
 
 // These commands store what a leader knows about the workers that it does not hear, so that the
-// next leader can continue from there. docs/internals/sessions.md has the whole life of a session.
+// next leader can continue from there. Package engine documents the transitions of a session.
 
 // SetConnected stops grants to a session whose worker has disconnected or fallen silent, or resumes
 // them when it is back. Its leases stay valid meanwhile. Without this, tasks would be granted to a
