@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/view"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
@@ -401,7 +402,7 @@ func hasSlot(s *fsm.SessionView, leases []fsm.Grant, lease fsm.Fence) bool {
 			earlier++
 		}
 	}
-	isFull := func(q fsm.QueueSlots) bool { return q.Queue == leases[i].Queue && earlier >= q.Slots }
+	isFull := func(q view.QueueSlots) bool { return q.Queue == leases[i].Queue && earlier >= q.Slots }
 	return s.Shared > 0 || !slices.ContainsFunc(s.Queues, isFull)
 }
 
