@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/view"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
@@ -402,8 +401,12 @@ func hasSlot(s *fsm.SessionView, leases []fsm.Grant, lease fsm.Fence) bool {
 			earlier++
 		}
 	}
-	isFull := func(q view.QueueSlots) bool { return q.Queue == leases[i].Queue && earlier >= q.Slots }
-	return s.Shared > 0 || !slices.ContainsFunc(s.Queues, isFull)
+	for _, q := range s.Queues {
+		if q.Queue == leases[i].Queue && earlier >= q.Slots {
+			return s.Shared > 0
+		}
+	}
+	return true
 }
 
 // survivesCrash reports whether a task runs again after a kill that counts as a crash.
