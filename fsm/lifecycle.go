@@ -113,7 +113,9 @@ func (features) JobCreated(t *kernel.Tx, j *job.Job) {
 	if len(j.Opts.UndoOf) > 0 {
 		unique.In(t).CompensationRuns(j)
 	}
-	manage.RecordFork(t.Core(), j, dead.In(t).EndUndone)
+	if replaced := manage.RecordFork(t.Core(), j); replaced != nil {
+		dead.In(t).EndUndone(replaced)
+	}
 	t.TallyIn(j)
 	journal.JobCreated(t, j)
 	stream.JobCreated(t.Core(), j)

@@ -78,15 +78,15 @@ func RefuseReplacedDescendant(j *job.Job) *refusal.Refusal {
 			"If no step is left to run, delete job %[1]s", j.ID, below)
 }
 
-// RecordFork notes a new job in the job that it was forked from, if any. It calls replaced if the
-// fork replaces that job.
-func RecordFork(t *txn.Tx, fork *job.Job, replaced func(*job.Job)) {
+// RecordFork notes a new job in the job that it was forked from, if any. It returns that job if
+// the fork replaces it.
+func RecordFork(t *txn.Tx, fork *job.Job) (replaced *job.Job) {
 	if len(fork.Opts.ForkOf) == 0 || !t.Since(meta.VersionForks) {
-		return
+		return nil
 	}
 	original := t.Lookup(fork.Opts.ForkOf)
 	if original == nil || original == fork || original.Namespace != fork.Namespace {
-		return
+		return nil
 	}
 	t.SpendJob(original)
 	var forks []string
@@ -95,10 +95,11 @@ func RecordFork(t *txn.Tx, fork *job.Job, replaced func(*job.Job)) {
 	}
 	original.SetOption(job.OptionForks, append(forks, string(fork.ID[:]))...)
 	t.MarkChanged(original)
-	if fork.Opts.ForkReplaces {
-		markReplaced(t, original, fork)
-		replaced(original)
+	if !fork.Opts.ForkReplaces {
+		return nil
 	}
+	markReplaced(t, original, fork)
+	return original
 }
 
 func markReplaced(t *txn.Tx, j, by *job.Job) {
