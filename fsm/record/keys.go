@@ -33,6 +33,7 @@ import "encoding/binary"
 //	11 <job> m <step u32>                  group: a map or fold step's cursor and counts
 //	11 <job> n <step u32> <node u64>       how many children a fold node still waits for
 //	11 <job> q h                           inbox: the job's queues of buffered signals, one per name
+//	11 <job> q l                           history of the job's links that send signals
 //	11 <job> q r <step u32>                receipt: where the signal that a step took came from
 //	11 <job> q s                           submission from which an entity's next job would start
 //	11 <job> q u                           first and count of the requests that the run has consumed and not answered
@@ -42,9 +43,14 @@ import "encoding/binary"
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
 //	11 <job> u                             the job's compensation
 //	11 <job> u c <job>                     child job that was purged with nothing left to compensate
+//	11 <job> u o <step> <generation> <item>   note about a task whose outcome is uncertain
 //	11 <job> u p <step u32>                progress of a step that compensates child jobs
 //	11 <job> v <name>                      value that the job has published
 //	11 <job> w                             how often the job has continued as new
+//	11 <job> w c                           the job is being canceled by a bulk operation or with its batch
+//	11 <job> w f <job>                     child job that has not succeeded
+//	11 <job> w u ...                       report of tasks that were not compensated
+//	11 <job> w x                           the job's parent was deleted, so the job must not run again
 //	11 <job> x <blob>                      the job owns this blob
 //	11 <job> y <run u64>                   attempts of an earlier run of a job that has continued as new
 //	11 <job> z                             how many descendants were retried alone, and under which job this one was

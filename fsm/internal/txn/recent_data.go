@@ -56,7 +56,7 @@ func (r *recentData) get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-// reserveRecent makes room for an element. When the copy is full, it starts anew.
+// reserveRecent makes room for an element. When the copy is full, it is cleared.
 func (m *Env) reserveRecent(size int) {
 	r := &m.recentData
 	if r.values == nil {

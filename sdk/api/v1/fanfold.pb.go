@@ -837,7 +837,7 @@ type JobStatus struct {
 	ForkOf       string   `protobuf:"bytes,102,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`             // the job that this one was forked from
 	ForkStep     string   `protobuf:"bytes,103,opt,name=fork_step,json=forkStep,proto3" json:"fork_step,omitempty"`       // the step that it was forked from; "": the beginning
 	Forks        []string `protobuf:"bytes,107,rep,name=forks,proto3" json:"forks,omitempty"`                             // its latest 20 forks, oldest first
-	ReplacedBy   string   `protobuf:"bytes,108,opt,name=replaced_by,json=replacedBy,proto3" json:"replaced_by,omitempty"` // the job that does its work instead; retries by filter skip this one
+	ReplacedBy   string   `protobuf:"bytes,108,opt,name=replaced_by,json=replacedBy,proto3" json:"replaced_by,omitempty"` // the job that does its work instead; this one never runs again
 	PartOf       string   `protobuf:"bytes,104,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`             // the parent job
 	PartStep     string   `protobuf:"bytes,105,opt,name=part_step,json=partStep,proto3" json:"part_step,omitempty"`       // the parent's step
 	PartItem     uint64   `protobuf:"varint,106,opt,name=part_item,json=partItem,proto3" json:"part_item,omitempty"`      // the item, from 1, if that step starts one child job per item

@@ -636,7 +636,7 @@ type ForkJobRequest struct {
 	Results map[string][]byte `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // JSON documents that replace the results of earlier steps
 	// ULID of the new job; if "", the server chooses one and the call is not safe to retry
 	NewId string `protobuf:"bytes,6,opt,name=new_id,json=newId,proto3" json:"new_id,omitempty"`
-	// Marks the original as replaced: it leaves the dead-letter queue, and retries by filter skip it.
+	// Marks the original as replaced: it leaves the dead-letter queue, and never runs again.
 	// It must have failed or been canceled, and so must an earlier replacement. From cluster version 10.
 	Replace       bool `protobuf:"varint,7,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields

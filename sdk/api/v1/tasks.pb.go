@@ -1146,7 +1146,7 @@ type Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// code is stable: NO_QUORUM, JOB_ENDED, DONE, DEAD, CANCELED, SKIPPED, EXPIRED, JOB_PAUSED, SCHEDULED, BLOCKED, RETRY, QUEUE_PAUSED,
 	// RATE_LIMITED, LIMIT_FULL, NO_WORKER, NO_FREE_SLOT, IN_LINE, PARALLEL, NOT_MADE, CHILDREN, RUNNING, KEEP_LATEST, DEBOUNCE,
-	// ISOLATION, AWAITING, DISK_FULL, DEADLOCK, WAITING, UNDONE, UNKNOWN.
+	// ISOLATION, AWAITING, DISK_FULL, DEADLOCK, WAITING, UNDONE, HELD, KEY_HELD, UNKNOWN.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"` // a sentence
 	// when the wait ends, unix ms; 0 = unknown. RUNNING: when the attempt times out

@@ -122,7 +122,7 @@ func jobDuration(job *apiv1.JobStatus) string {
 	return output.Duration(end.Sub(time.UnixMilli(job.GetCreatedMs())))
 }
 
-// replacedText says why retries by filter skip a job, or returns "".
+// replacedText names the job that has replaced a job, or returns "".
 func replacedText(job *apiv1.JobStatus) string {
 	if job.GetReplacedBy() == "" {
 		return ""
