@@ -69,18 +69,23 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 			_ = os.Remove(store.PathIn(p.Folder, p.Name))
 		}
 	}()
-	if in.Staged, err = inParallel(ctx, staging, o.write); err != nil {
+	staged, err := inParallel(ctx, staging, o.write)
+	if err != nil {
 		return nil, err
 	}
+	in.Staged = filesOf(staged)
 	parts, err := o.begin(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	files, err := inParallel(ctx, parts, o.write)
-	if err != nil {
+	end := endInput[partFile]{Folder: in.Folder}
+	for _, p := range parts {
+		end.Parts = append(end.Parts, dividedPartition{partition: p})
+	}
+	if end.Written, err = inParallel(ctx, parts, o.write); err != nil {
 		return nil, err
 	}
-	return o.end(ctx, endInput[File]{Written: files, Folder: in.Folder})
+	return o.end(ctx, end)
 }
 
 // inParallel calls write for each part. After an error it still returns the results so far.
@@ -151,7 +156,7 @@ func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[str
 		}
 		return o.begin(notice.Keep(ctx), in)
 	})
-	write := sdk.NewTask(name+".write", func(ctx context.Context, p partition) (noticedFile, error) {
+	write := sdk.NewTask(name+".write", func(ctx context.Context, p partition) (partFile, error) {
 		return o.writeNoticing(claim.WhileActive(ctx), p)
 	})
 	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
@@ -159,8 +164,8 @@ func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[str
 	files := recast[[]File](sdk.Each(parts, write, sdk.StepName("stage")))
 	staged := sdk.Into(files, func(in *exportInput) *[]File { return &in.Staged })
 	parts = sdk.Then(inputWith(staged), begin, sdk.StepName("begin"))
-	files = recast[[]File](sdk.Each(parts, write, sdk.StepName("write")))
-	return addEnd(name, recast[[]dividedPartition](parts), files, folder, o.end)
+	written := sdk.Each(parts, write, sdk.StepName("write"))
+	return addEnd(name, recast[[]dividedPartition](parts), written, folder, o.end)
 }
 
 // inputs returns a function that builds the input of "prepare" or "begin" from what both have in
@@ -384,22 +389,22 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 }
 
 // write publishes a partition's staged file, or else writes the file.
-func (o *output) write(ctx context.Context, p partition) (File, error) {
+func (o *output) write(ctx context.Context, p partition) (partFile, error) {
 	d, err := o.resume(ctx, p)
 	if err != nil {
-		return File{}, err
+		return partFile{}, err
 	}
 	d.Race = p.race()
 	isStaging := export.HiddenExtension(p.Name) != ""
 	if lacksTurn(d) && !isStaging {
 		if err := d.WinRace(ctx); err != nil {
-			return File{}, err
+			return partFile{}, err
 		}
 		if err := o.takeTurn(ctx, d, p.Store, o.layout.Beside("")); err != nil {
-			return File{}, err
+			return partFile{}, err
 		}
 		if err := noticeRetryWithoutTurn(ctx, d); err != nil {
-			return File{}, err
+			return partFile{}, err
 		}
 		d.Turn = turnOf(d)
 	}
@@ -411,26 +416,29 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		}
 	}
 	if err := d.Mark(ctx, p.Name); err != nil {
-		return File{}, fmt.Errorf("write to %s: %w", p.Folder, err)
+		return partFile{}, fmt.Errorf("write to %s: %w", p.Folder, err)
 	}
 	if p.Staged != nil {
 		// It is gone if an earlier attempt has published it, or if another export has deleted it.
 		if err := d.Publish(ctx, path.Base(p.Staged.Path), p.Name); !errors.Is(err, fs.ErrNotExist) {
-			return newFile(store.PathIn(p.Folder, p.Name), p.Staged.Size), err
+			return partFile{File: newFile(store.PathIn(p.Folder, p.Name), p.Staged.Size)}, err
 		}
 	}
 	return o.writeFile(ctx, d, p, o.records(ctx, p))
 }
 
-func (o *output) end(ctx context.Context, in endInput[File]) ([]File, error) {
-	scope := o.layout.Beside("")
-	err := o.conclude(ctx, in.settings().partition, scope, func(export.Destination) ([]File, error) {
-		return in.Written, nil
-	})
+func (o *output) end(ctx context.Context, in endInput[partFile]) ([]File, error) {
+	files := filesOf(in.Written)
+	written := make([][]export.WrittenFile, len(in.Written))
+	for i, f := range in.Written {
+		written[i] = []export.WrittenFile{{Name: path.Base(f.Path), Size: f.Size, ETag: f.ETag}}
+	}
+	publish := func(export.Destination) ([]File, error) { return files, nil }
+	err := o.conclude(ctx, in.settings().partition, o.layout.Beside(""), uploadsOf(in.Parts, written), publish)
 	if err != nil {
 		return nil, err
 	}
-	return in.Written, nil
+	return files, nil
 }
 
 func sizesOf(files []File) map[string]int64 {

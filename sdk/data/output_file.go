@@ -17,6 +17,23 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
+// partFile is the result of a task that writes a file. For older releases it is a File.
+type partFile struct {
+	File
+	// ETag is that of an export.WrittenFile.
+	ETag string `json:"etag,omitempty" fanfold:"shapeless"`
+	// Noticed is for mrstats.ExportNotices.
+	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
+}
+
+func filesOf(parts []partFile) []File {
+	files := make([]File, len(parts))
+	for i, part := range parts {
+		files[i] = part.File
+	}
+	return files
+}
+
 // records yields the rows of a partition.
 func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Cursor, error] {
 	return p.table().converted(ctx, o.keys, o.values)
@@ -25,7 +42,7 @@ func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Curs
 // writeFile writes the file p.Name atomically. A part must be marked first.
 func (o *output) writeFile(ctx context.Context, d export.Destination, p partition,
 	records iter.Seq2[*spill.Cursor, error],
-) (_ File, err error) {
+) (_ partFile, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("write %s: %w", store.PathIn(p.Folder, export.Published(p.Name)), err)
@@ -33,12 +50,12 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	}()
 	if export.HiddenExtension(p.Name) != "" && d.Turn == "" { // a turn protects staged files too
 		if err := d.Claim.Stage(ctx); err != nil {
-			return File{}, err
+			return partFile{}, err
 		}
 	}
 	file, err := store.CreateDurable(ctx, d.Store, p.Name)
 	if err != nil {
-		return File{}, err
+		return partFile{}, err
 	}
 	defer file.Abort()
 	counted := &countedWriter{ctx: ctx, to: file}
@@ -51,11 +68,15 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 		err = o.encode(ctx, p, records, counted)
 	}
 	if err != nil {
-		return File{}, err
+		return partFile{}, err
 	}
-	written := newFile(store.PathIn(p.Folder, p.Name), counted.size)
+	written := partFile{File: newFile(store.PathIn(p.Folder, p.Name), counted.size)}
 	written.Skipped = p.Skipped.Skipped
-	return written, d.Commit(ctx, p.Name, file)
+	err = d.Commit(ctx, p.Name, file)
+	if tagger, ok := file.(store.Tagger); ok {
+		written.ETag = tagger.ETag()
+	}
+	return written, err
 }
 
 // encode writes records in the output's layout.

@@ -143,11 +143,11 @@ func (in endInput[Written]) settings() dividedPartition {
 func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written sdk.Ref[[]Written],
 	folder sdk.Ref[string], end func(context.Context, endInput[Written]) ([]File, error),
 ) sdk.Ref[[]File] {
-	task := sdk.NewTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]noticedFile, error) {
+	task := sdk.NewTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]partFile, error) {
 		ctx = notice.Keep(claim.WhileActive(ctx))
 		files, err := end(ctx, in)
 		machine := machineOf(in.Folder)
-		result := make([]noticedFile, len(files))
+		result := make([]partFile, len(files))
 		for i, f := range files {
 			result[i].File = f
 			result[i].Machine = machine
@@ -168,20 +168,22 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 type publisher func(export.Destination) ([]File, error)
 
 // complete publishes the files, and deletes the other parts in the scope.
-func complete(ctx context.Context, d export.Destination, tables string, scope claim.Scope, publish publisher) error {
+func (o *output) complete(ctx context.Context, d export.Destination, scope claim.Scope, uploads []upload,
+	publish publisher,
+) error {
 	defer d.KeepTurn(ctx)()
 	files, err := publish(d)
 	if err != nil {
 		return err
 	}
-	found, err := d.Contents(ctx, scope)
+	found, err := o.listRepaired(ctx, d, scope, uploads)
 	if err != nil {
 		return err
 	}
 	if err := d.Complete(ctx, found, sizesOf(files)); err != nil || !d.Claim.Owner.IsJob() {
 		return err
 	}
-	history, err := historyOf(d, tables)
+	history, err := historyOf(d, d.Tables)
 	if err != nil {
 		return err
 	}
@@ -192,7 +194,8 @@ func complete(ctx context.Context, d export.Destination, tables string, scope cl
 }
 
 // conclude completes the export during its turn, and then writes _SUCCESS.
-func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, publish publisher) error {
+func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, uploads []upload, publish publisher,
+) error {
 	d, err := o.resume(ctx, p)
 	if err != nil {
 		return err
@@ -217,7 +220,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
-	if err := complete(d.DuringTurn(ctx), d, p.Store, scope, publish); err != nil {
+	if err := o.complete(d.DuringTurn(ctx), d, scope, uploads, publish); err != nil {
 		return err
 	}
 	if isJob {

@@ -80,18 +80,12 @@ func (o *output) checkRows(ctx context.Context) notice.Check {
 	}))
 }
 
-// noticedFile is the result of a task that writes a file. mrstats.ExportNotices reads the notices,
-// and later steps only the File.
-type noticedFile struct {
-	File
-	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
-}
-
-func (o *output) writeNoticing(ctx context.Context, p partition) (noticedFile, error) {
+func (o *output) writeNoticing(ctx context.Context, p partition) (partFile, error) {
 	ctx = notice.Keep(ctx)
 	p.CopySlow = p.CopySlow || o.copySlow // the graphs and workers of release 0.7 do not set it
 	file, err := o.write(ctx, p)
-	return noticedFile{file, notice.In(ctx).Counters().Noticed}, err
+	file.Noticed = notice.In(ctx).Counters().Noticed
+	return file, err
 }
 
 func (o *output) writeDirectoriesNoticing(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {

@@ -76,6 +76,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Etag", tagOf(body))
 	case r.Method == http.MethodHead:
 		w.Header().Set("X-Amz-Meta-"+tokenKey, f.token)
+		w.Header().Set("Etag", tagOf(f.objects[key]))
 	case r.Method == http.MethodPost && f.uploads[q.Get("uploadId")] == nil:
 		refuse(w, http.StatusNotFound, "NoSuchUpload")
 	case r.Method == http.MethodPost:
@@ -100,7 +101,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		f.objects[key] = whole
 		delete(f.uploads, q.Get("uploadId"))
-		fmt.Fprint(w, "<CompleteMultipartUploadResult><ETag>tag</ETag></CompleteMultipartUploadResult>")
+		fmt.Fprintf(w, "<CompleteMultipartUploadResult><ETag>%s</ETag></CompleteMultipartUploadResult>", tagOf(whole))
 	case r.Method == http.MethodPut:
 		f.objects[key] = body
 		w.Header().Set("Etag", tagOf(body))

@@ -70,6 +70,7 @@ type writer struct {
 	upload *string // nil while everything is in buf
 	token  string
 	parts  []types.CompletedPart
+	etag   string // of the committed object
 	// err is the error of a failed part. It prevents Commit.
 	err  error
 	done bool
@@ -166,14 +167,21 @@ func (w *writer) Commit(bool) error {
 	return err
 }
 
+// ETag implements the interface Tagger of the package store.
+func (w *writer) ETag() string { return w.etag }
+
 func (w *writer) put(c *s3.Client, options option) error {
 	out, err := c.PutObject(w.ctx, &s3.PutObjectInput{
 		Bucket: &w.store.bucket, Key: &w.key, Body: bytes.NewReader(w.buf), ContentMD5: w.checksum(),
 	}, options)
-	if err == nil && bareETag(out.ETag) == "" {
+	if err != nil {
+		return err
+	}
+	w.etag = bareETag(out.ETag)
+	if w.etag == "" {
 		return errNoETag
 	}
-	return err
+	return nil
 }
 
 func (w *writer) complete(c *s3.Client, options option) error {
@@ -181,11 +189,15 @@ func (w *writer) complete(c *s3.Client, options option) error {
 		Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: w.parts},
 	}, options)
+	if err != nil {
+		return err
+	}
 	// S3 sends the status 200 before it knows the outcome, so check the body.
-	if err == nil && out.ETag == nil && out.Key == nil {
+	if out.ETag == nil && out.Key == nil {
 		return errors.New("the response does not confirm that the upload is complete")
 	}
-	return err
+	w.etag = bareETag(out.ETag)
+	return nil
 }
 
 // completed reports whether the object in the bucket is the one from this writer's upload.
@@ -193,6 +205,9 @@ func (w *writer) completed() (ours bool) {
 	err := w.do(func(c *s3.Client, options option) error {
 		out, err := c.HeadObject(w.ctx, &s3.HeadObjectInput{Bucket: &w.store.bucket, Key: &w.key}, options)
 		ours = err == nil && out.Metadata[tokenKey] == w.token
+		if ours {
+			w.etag = bareETag(out.ETag)
+		}
 		return err
 	})
 	return ours && err == nil

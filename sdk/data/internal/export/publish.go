@@ -213,6 +213,23 @@ func (d Destination) Complete(ctx context.Context, found Contents, sizeByPath ma
 	return d.remove(ctx, markers, dirs)
 }
 
+// IsOverwritten reports whether another upload of the same size may have replaced a part in a bucket.
+// Complete rejects any other size.
+func (d Destination) IsOverwritten(ctx context.Context, found Contents, f WrittenFile) bool {
+	bucket, ok := d.Store.(store.ConditionalStore)
+	listed := found.etags[f.Name]
+	if !ok || f.ETag == "" || listed == "" || listed == f.ETag || found.sizes[f.Name] != f.Size {
+		return false
+	}
+	// A server may spell the same ETag differently in its listings.
+	file, err := bucket.ReadIfMatch(ctx, f.Name, f.ETag, 0, 1)
+	if err != nil {
+		return true
+	}
+	_ = file.Close()
+	return false
+}
+
 // missing returns the error for a file that the export has written, and no longer finds.
 func (d Destination) missing(name string) error {
 	return fmt.Errorf("files in %s are missing or changed, such as %q: "+

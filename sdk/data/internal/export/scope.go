@@ -80,6 +80,7 @@ func (l Layout) Below(dir string) claim.Scope {
 // Contents are the files in a scope.
 type Contents struct {
 	sizes   map[string]int64     // of the parts
+	etags   map[string]string    // of the parts
 	changed map[string]time.Time // of the newest part in each directory
 	Parts   []string
 	markers []string
@@ -104,7 +105,7 @@ func (d Destination) Contents(ctx context.Context, scope claim.Scope) (Contents,
 		}
 		return nil
 	})
-	c := Contents{sizes: map[string]int64{}, changed: map[string]time.Time{}}
+	c := Contents{sizes: map[string]int64{}, etags: map[string]string{}, changed: map[string]time.Time{}}
 	for _, e := range slices.Concat(listed...) {
 		dir, extension := SplitPart(e.Name)
 		_, isHive := ColumnsOf(dir)
@@ -114,6 +115,7 @@ func (d Destination) Contents(ctx context.Context, scope claim.Scope) (Contents,
 		case inScope && d.Layout.Replaces(extension):
 			c.Parts = append(c.Parts, e.Name)
 			c.sizes[e.Name] = e.Size
+			c.etags[e.Name] = e.ETag
 			if !e.Changed.Before(c.changed[dir]) {
 				c.changed[dir] = e.Changed
 			}

@@ -20,6 +20,8 @@ type WrittenFile struct {
 	// nanoseconds, then tells it from the file that it replaces.
 	Staged  string `json:"staged,omitempty"`
 	Changed int64  `json:"changed,omitempty"`
+	// ETag tells a file in a bucket from one that has replaced it.
+	ETag string `json:"etag,omitempty" fanfold:"shapeless"`
 	// Noticed is set for the first file, and has the notices of all.
 	Noticed map[string]int64 `json:"noticed,omitempty"`
 }

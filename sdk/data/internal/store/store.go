@@ -44,6 +44,12 @@ type Uploader interface {
 	Upload() error
 }
 
+// Tagger is a Writer of a ConditionalStore.
+type Tagger interface {
+	// ETag returns that of the committed file, or "" if the store has not told it.
+	ETag() string
+}
+
 // Entry is a file in a listing.
 type Entry struct {
 	Name    string

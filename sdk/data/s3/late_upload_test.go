@@ -1,0 +1,141 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/sdktest"
+)
+
+type lateRow struct {
+	Day  int
+	Text string
+}
+
+var (
+	lateRows = data.Map("late", func(_ context.Context, text string, emit func(lateRow)) error {
+		emit(lateRow{Day: 1, Text: text})
+		emit(lateRow{Day: 2, Text: text})
+		return nil
+	})
+	lateFlat  = lateRows.Written(data.AsLines)
+	lateByDay = lateRows.WrittenRows(data.AsLines, "day")
+)
+
+// lateExports has each way to export the text "new" to s3://bucket/out.
+var lateExports = map[string]func(context.Context, *sdk.Client) error{
+	"job": func(ctx context.Context, c *sdk.Client) error {
+		_, err := runJob(ctx, c, lateFlat, data.List("new").To("s3://bucket/out"))
+		return err
+	},
+	"job by day": func(ctx context.Context, c *sdk.Client) error {
+		_, err := runJob(ctx, c, lateByDay, data.List("new").To("s3://bucket/out"))
+		return err
+	},
+	"process": func(ctx context.Context, c *sdk.Client) error {
+		table, err := runJob(ctx, c, lateRows.Workflow, data.List("new"))
+		if err == nil {
+			_, err = table.Write(ctx, "s3://bucket/out", data.AsLines)
+		}
+		return err
+	},
+}
+
+func runJob[In, Out any](ctx context.Context, c *sdk.Client, w *sdk.Workflow[In, Out], in In) (out Out, _ error) {
+	job, err := w.Submit(ctx, c, in, sdk.NoRetry())
+	if err != nil {
+		return out, err
+	}
+	return job.Await(ctx)
+}
+
+// isPartUpload reports whether a request writes a part of s3://bucket/out.
+func isPartUpload(r *http.Request) bool {
+	isPart := strings.HasPrefix(r.URL.Path, "/bucket/out/") && strings.HasPrefix(path.Base(r.URL.Path), "part-")
+	return r.Method == http.MethodPut && isPart
+}
+
+func startLateCluster(t *testing.T) *sdk.Client {
+	t.Setenv(data.AddressVariable, t.TempDir())
+	cluster, err := sdktest.Start()
+	must(t, err)
+	t.Cleanup(func() { cluster.Close() })
+	cluster.StartWorker(sdk.WorkerConfig{}, lateRows, lateFlat, lateByDay)
+	return cluster.Client()
+}
+
+func TestExport_NeverSucceedsWithTheLateUploadOfAnEarlierOne(t *testing.T) {
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		for _, late := range []string{"old", "longer"} {
+			t.Run(name+"/"+late, func(t *testing.T) {
+				var once sync.Once
+				_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+					if !isPartUpload(r) {
+						return false
+					}
+					f.ServeHTTP(w, r)
+					once.Do(func() {
+						f.mu.Lock()
+						defer f.mu.Unlock()
+						key := strings.TrimPrefix(r.URL.Path, "/bucket/")
+						f.objects[key] = bytes.ReplaceAll(f.objects[key], []byte("new"), []byte(late))
+					})
+					return true
+				})
+				err := export(t.Context(), client)
+				f.mu.Lock()
+				defer f.mu.Unlock()
+				_, succeeded := f.objects["out/_SUCCESS"]
+				if sameSize := late == "old"; succeeded != sameSize || (err == nil) != sameSize {
+					t.Fatalf("_SUCCESS exists: %v; the error is %v", succeeded, err)
+				}
+				var all []byte
+				for _, content := range f.objects {
+					all = append(all, content...)
+				}
+				if succeeded && (bytes.Count(all, []byte("new")) != 2 || bytes.Contains(all, []byte(late))) {
+					t.Errorf("the bucket has %q", f.objects)
+				}
+			})
+		}
+	}
+}
+
+func TestExport_WritesEachPartOnceIfListingsSpellETagsDifferently(t *testing.T) {
+	client := startLateCluster(t)
+	uploads := map[string]int{}
+	_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Has("list-type") {
+			listing := httptest.NewRecorder()
+			f.ServeHTTP(listing, r)
+			_, _ = w.Write(bytes.ReplaceAll(listing.Body.Bytes(), []byte("&#34;</ETag>"), []byte("-1&#34;</ETag>")))
+			return true
+		}
+		if isPartUpload(r) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			uploads[r.URL.Path]++
+		}
+		return false
+	})
+	must(t, lateExports["job by day"](t.Context(), client))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(uploads) != 2 {
+		t.Errorf("the uploads were %v, want one for each day", uploads)
+	}
+	for name, n := range uploads {
+		if n != 1 {
+			t.Errorf("%s was uploaded %d times", name, n)
+		}
+	}
+}
