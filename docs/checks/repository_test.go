@@ -33,7 +33,7 @@ var assets = []string{
 	"cluster/zones/zoneinfo.zip",
 	"docs/chaos-report.png",
 	"docs/dashboard.png",
-	"fsm/kernel/testdata/logs/version?.zip",
+	"fsm/kernel/testdata/logs/version*.zip",
 	"sdk/data/internal/text/testdata/0.python.?sv",
 	"sdk/data/internal/text/testdata/lines.*",
 	"sdk/data/parquet/testdata/*.parquet",

@@ -23,7 +23,7 @@ import (
 
 // lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
 // version have an archive.
-const lastClosedVersion = meta.Version9
+const lastClosedVersion = meta.Version10
 
 // TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
 // applied, and compares the state hashes with those that it computed. The logs come from that
@@ -38,8 +38,10 @@ const lastClosedVersion = meta.Version9
 // The files "portability-*" of version 6 have inputs that Go 1.26 and 1.27 treat differently, at
 // several cluster versions. All hashes are those of Go 1.26 on amd64.
 //
-// In version 9, the files "upgraded-*" are scripts with an upgrade added to their first entry. The
-// file "cost-*" ends with more appends than an entry's budget allows, which pins their cost.
+// From version 9, the files "upgraded-*" are scripts with an upgrade added to their first entry. The
+// file "cost-*" of version 9 ends with more appends than an entry's budget allows, which pins their
+// cost. In version 10, the files "midway-*" begin at version 9 and upgrade in the middle, and
+// "texts-*" pins which errors count as lost responses or as having an email address.
 //
 // Each file of an archive is a sequence of entries: index, term, length and data, then the length
 // of the state hash after the entry (0 if it was not recorded) and the hash. Numbers are varints.

@@ -45,3 +45,33 @@ func TestSchedule_ResultsAndErrorGroupsWaitForTheirVersion(t *testing.T) {
 		h.Replay(2)
 	}
 }
+
+// A fork has repaired a failed run. The schedule must remember that after the run's job is deleted.
+func TestSchedule_AReplacedRunDoesNotFailAgainWhenItIsDeleted(t *testing.T) {
+	for _, c := range []struct {
+		replaces bool
+		failures int
+	}{
+		{replaces: false, failures: 1},
+		{replaces: true, failures: 0},
+	} {
+		h := fsmtest.NewHarness(t)
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t"))
+		h.Apply(fsmtest.Every(t, "s", 2000, nil))
+		h.Now += 2000
+		run := h.Apply().Grants[0]
+		h.Apply(fsmtest.Failure(run, "no mailbox", true))
+		options := &fsmpb.JobOptions{ForkOf: run.Task.Job[:], ForkReplaces: c.replaces}
+		fork := h.Created(fsmtest.With(fsmtest.Submit("fork", fsmtest.Chain(t, 1), "2"), options))
+		h.Apply(fsmtest.Complete(fork.Grants[0], "2"))
+		h.Accepted(h.Apply(fsmtest.Purge(run.Task.Job)))
+		s := h.Schedule("s")
+		v := h.M.View()
+		failed, _, err := v.FailedRuns(s)
+		v.Close()
+		if err != nil || len(failed) != c.failures {
+			t.Errorf("fork_replaces is %v: the failed runs are %+v, %v", c.replaces, failed, err)
+		}
+		h.Replay(2)
+	}
+}
