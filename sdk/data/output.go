@@ -78,14 +78,11 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 	if err != nil {
 		return nil, err
 	}
-	end := endInput[partFile]{Folder: in.Folder}
-	for _, p := range parts {
-		end.Parts = append(end.Parts, dividedPartition{partition: p})
-	}
-	if end.Written, err = inParallel(ctx, parts, o.write); err != nil {
+	files, err := inParallel(ctx, parts, o.write)
+	if err != nil {
 		return nil, err
 	}
-	return o.end(ctx, end)
+	return o.end(ctx, endInput[partFile]{Written: files, Folder: in.Folder})
 }
 
 // inParallel calls write for each part. After an error it still returns the results so far.
@@ -428,25 +425,15 @@ func (o *output) write(ctx context.Context, p partition) (partFile, error) {
 }
 
 func (o *output) end(ctx context.Context, in endInput[partFile]) ([]File, error) {
-	files := filesOf(in.Written)
-	written := make([][]export.WrittenFile, len(in.Written))
+	written := make([]export.WrittenFile, len(in.Written))
 	for i, f := range in.Written {
-		written[i] = []export.WrittenFile{{Name: path.Base(f.Path), Size: f.Size, ETag: f.ETag}}
+		written[i] = export.WrittenFile{Name: path.Base(f.Path), Size: f.Size, Receipt: f.Receipt}
 	}
-	publish := func(export.Destination) ([]File, error) { return files, nil }
-	err := o.conclude(ctx, in.settings().partition, o.layout.Beside(""), uploadsOf(in.Parts, written), publish)
-	if err != nil {
+	publish := func(export.Destination) ([]export.WrittenFile, error) { return written, nil }
+	if err := o.conclude(ctx, in.settings().partition, o.layout.Beside(""), publish); err != nil {
 		return nil, err
 	}
-	return files, nil
-}
-
-func sizesOf(files []File) map[string]int64 {
-	sizes := make(map[string]int64, len(files))
-	for _, f := range files {
-		sizes[f.Path] = f.Size
-	}
-	return sizes
+	return filesOf(in.Written), nil
 }
 
 // inputsFile protects a job's input from being overwritten by its output. Writing a table replaces

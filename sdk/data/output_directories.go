@@ -305,7 +305,7 @@ func (o *output) writeIn(ctx context.Context, d export.Destination, dir string, 
 	p.Name = cmp.Or(written.Staged, written.Name)
 	file, err := o.writeFile(ctx, d, p, rows)
 	written.Size = file.Size
-	written.ETag = file.ETag
+	written.Receipt = file.Receipt
 	if err != nil || written.Staged == "" {
 		return written, err
 	}
@@ -323,15 +323,14 @@ func (o *output) endDirectories(ctx context.Context, in endInput[[]export.Writte
 	if settings.Stated != "" {
 		scope = o.layout.Below(settings.Stated)
 	}
-	uploads := uploadsOf(in.Parts, in.Written)
-	err := o.conclude(ctx, settings.partition, scope, uploads, func(d export.Destination) ([]File, error) {
+	err := o.conclude(ctx, settings.partition, scope, func(d export.Destination) ([]export.WrittenFile, error) {
 		if !d.Stages() {
 			d.NoticeShrunk(ctx, settings.Before, slices.Concat(in.Written...))
 		} else if err := o.publishStaged(ctx, d, scope, in); err != nil {
 			return nil, err
 		}
-		files := sortedFiles(in.Folder, slices.Concat(in.Written...))
-		if len(files) == 0 || files[len(files)-1].Skipped == 0 {
+		files := slices.Concat(in.Written...)
+		if !slices.ContainsFunc(files, func(f export.WrittenFile) bool { return f.Skipped > 0 }) {
 			return files, d.Store.Remove(ctx, export.SkippedName)
 		}
 		return files, nil
@@ -348,7 +347,10 @@ func (o *output) publishStaged(ctx context.Context, d export.Destination, scope 
 ) (err error) {
 	for i, p := range in.Parts {
 		if slices.ContainsFunc(in.Written[i], d.IsLost) {
-			if in.Written[i], err = o.writeDirectories(forLastStep(ctx, d, p)); err != nil {
+			p.Turn = d.Turn
+			p.CopySlow = false // the last step has no copies, and its checkpoint means that it is complete
+			// The first writing has reported the notices.
+			if in.Written[i], err = o.writeDirectories(notice.Collect(ctx), p); err != nil {
 				return err
 			}
 		}

@@ -10,6 +10,8 @@ import (
 	"iter"
 	"reflect"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
@@ -20,8 +22,7 @@ import (
 // partFile is the result of a task that writes a file. For older releases it is a File.
 type partFile struct {
 	File
-	// ETag is that of an export.WrittenFile.
-	ETag string `json:"etag,omitempty" fanfold:"shapeless"`
+	Receipt export.Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
 	// Noticed is for mrstats.ExportNotices.
 	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
 }
@@ -59,6 +60,11 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	}
 	defer file.Abort()
 	counted := &countedWriter{ctx: ctx, to: file}
+	tagger, isTagged := file.(store.Tagger)
+	sum := xxhash.New()
+	if isTagged {
+		counted.to = io.MultiWriter(file, sum)
+	}
 	switch {
 	case p.Skipped.Skipped > 0:
 		err = copySkipped(ctx, p, counted)
@@ -73,8 +79,8 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	written := partFile{File: newFile(store.PathIn(p.Folder, p.Name), counted.size)}
 	written.Skipped = p.Skipped.Skipped
 	err = d.Commit(ctx, p.Name, file)
-	if tagger, ok := file.(store.Tagger); ok {
-		written.ETag = tagger.ETag()
+	if isTagged {
+		written.Receipt = export.Receipt{ETag: tagger.ETag(), Sum: sum.Sum64()}
 	}
 	return written, err
 }
@@ -155,7 +161,7 @@ func copySkipped(ctx context.Context, p partition, to io.Writer) error {
 // a failure of the store can be told from a row that cannot be encoded.
 type countedWriter struct {
 	ctx  context.Context
-	to   Writer
+	to   io.Writer
 	size int64
 	err  error
 }

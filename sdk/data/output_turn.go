@@ -165,25 +165,23 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 }
 
 // publisher gives all files of an export their final names, and returns them.
-type publisher func(export.Destination) ([]File, error)
+type publisher func(export.Destination) ([]export.WrittenFile, error)
 
 // complete publishes the files, and deletes the other parts in the scope.
-func (o *output) complete(ctx context.Context, d export.Destination, scope claim.Scope, uploads []upload,
-	publish publisher,
-) error {
+func complete(ctx context.Context, d export.Destination, tables string, scope claim.Scope, publish publisher) error {
 	defer d.KeepTurn(ctx)()
 	files, err := publish(d)
 	if err != nil {
 		return err
 	}
-	found, err := o.listRepaired(ctx, d, scope, uploads)
+	found, err := d.Contents(ctx, scope)
 	if err != nil {
 		return err
 	}
-	if err := d.Complete(ctx, found, sizesOf(files)); err != nil || !d.Claim.Owner.IsJob() {
+	if err := d.Complete(ctx, found, files); err != nil || !d.Claim.Owner.IsJob() {
 		return err
 	}
-	history, err := historyOf(d, d.Tables)
+	history, err := historyOf(d, tables)
 	if err != nil {
 		return err
 	}
@@ -194,8 +192,7 @@ func (o *output) complete(ctx context.Context, d export.Destination, scope claim
 }
 
 // conclude completes the export during its turn, and then writes _SUCCESS.
-func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, uploads []upload, publish publisher,
-) error {
+func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, publish publisher) error {
 	d, err := o.resume(ctx, p)
 	if err != nil {
 		return err
@@ -220,7 +217,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, u
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
-	if err := o.complete(d.DuringTurn(ctx), d, scope, uploads, publish); err != nil {
+	if err := complete(d.DuringTurn(ctx), d, p.Store, scope, publish); err != nil {
 		return err
 	}
 	if isJob {

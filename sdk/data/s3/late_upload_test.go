@@ -3,6 +3,7 @@ package s3
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -57,11 +58,12 @@ func runJob[In, Out any](ctx context.Context, c *sdk.Client, w *sdk.Workflow[In,
 	return job.Await(ctx)
 }
 
-// isPartUpload reports whether a request writes a part of s3://bucket/out.
-func isPartUpload(r *http.Request) bool {
-	isPart := strings.HasPrefix(r.URL.Path, "/bucket/out/") && strings.HasPrefix(path.Base(r.URL.Path), "part-")
-	return r.Method == http.MethodPut && isPart
+// isPart reports whether a request is for a part of s3://bucket/out.
+func isPart(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.Path, "/bucket/out/") && strings.HasPrefix(path.Base(r.URL.Path), "part-")
 }
+
+func isPartUpload(r *http.Request) bool { return r.Method == http.MethodPut && isPart(r) }
 
 func startLateCluster(t *testing.T) *sdk.Client {
 	t.Setenv(data.AddressVariable, t.TempDir())
@@ -72,7 +74,7 @@ func startLateCluster(t *testing.T) *sdk.Client {
 	return cluster.Client()
 }
 
-func TestExport_NeverSucceedsWithTheLateUploadOfAnEarlierOne(t *testing.T) {
+func TestExport_FailsIfALateUploadHasReplacedAPart(t *testing.T) {
 	client := startLateCluster(t)
 	for name, export := range lateExports {
 		for _, late := range []string{"old", "longer"} {
@@ -95,47 +97,29 @@ func TestExport_NeverSucceedsWithTheLateUploadOfAnEarlierOne(t *testing.T) {
 				f.mu.Lock()
 				defer f.mu.Unlock()
 				_, succeeded := f.objects["out/_SUCCESS"]
-				if sameSize := late == "old"; succeeded != sameSize || (err == nil) != sameSize {
-					t.Fatalf("_SUCCESS exists: %v; the error is %v", succeeded, err)
-				}
-				var all []byte
-				for _, content := range f.objects {
-					all = append(all, content...)
-				}
-				if succeeded && (bytes.Count(all, []byte("new")) != 2 || bytes.Contains(all, []byte(late))) {
-					t.Errorf("the bucket has %q", f.objects)
+				if succeeded || err == nil || !strings.Contains(err.Error(), "start a new export") {
+					t.Errorf("_SUCCESS exists: %v; the error is %v", succeeded, err)
 				}
 			})
 		}
 	}
 }
 
-func TestExport_WritesEachPartOnceIfListingsSpellETagsDifferently(t *testing.T) {
+func TestExport_AcceptsTheSameContentUnderAnotherETag(t *testing.T) {
 	client := startLateCluster(t)
-	uploads := map[string]int{}
-	_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Query().Has("list-type") {
-			listing := httptest.NewRecorder()
-			f.ServeHTTP(listing, r)
-			_, _ = w.Write(bytes.ReplaceAll(listing.Body.Bytes(), []byte("&#34;</ETag>"), []byte("-1&#34;</ETag>")))
-			return true
-		}
-		if isPartUpload(r) {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			uploads[r.URL.Path]++
-		}
-		return false
-	})
-	must(t, lateExports["job by day"](t.Context(), client))
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(uploads) != 2 {
-		t.Errorf("the uploads were %v, want one for each day", uploads)
-	}
-	for name, n := range uploads {
-		if n != 1 {
-			t.Errorf("%s was uploaded %d times", name, n)
+	for name, export := range lateExports {
+		for _, mayRead := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, "/", mayRead), func(t *testing.T) {
+				behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+					if isPartUpload(r) {
+						f.ServeHTTP(httptest.NewRecorder(), r)
+						w.Header().Set("Etag", `"another"`)
+						return true
+					}
+					return !mayRead && isPart(r) && refuse(w, http.StatusForbidden, "AccessDenied")
+				})
+				must(t, export(t.Context(), client))
+			})
 		}
 	}
 }

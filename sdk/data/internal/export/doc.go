@@ -52,7 +52,7 @@
 //
 // If the job fails between steps 2 and 4, the marker stays until a retry or a later export has
 // completed the directory. In a bucket, nothing is staged: the tasks write their parts in step 3,
-// after the marker, and step 4 first writes a part again if its ETag has changed.
+// after the marker, and step 4 also compares each part with its Receipt.
 //
 // # Rarer cases
 //

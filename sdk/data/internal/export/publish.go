@@ -179,19 +179,21 @@ func (d Destination) Mark(ctx context.Context, names ...string) error {
 	return d.remove(ctx, []string{SuccessMarker}, []string{""})
 }
 
-// Complete verifies that all files exist, and deletes those that an earlier table or a stopped
-// export has left in the scope that was listed. Then it removes the markers.
-func (d Destination) Complete(ctx context.Context, found Contents, sizeByPath map[string]int64) error {
+// Complete verifies that all files are as they were written, and deletes those that an earlier table
+// or a stopped export has left in the scope that was listed. Then it removes the markers.
+func (d Destination) Complete(ctx context.Context, found Contents, files []WrittenFile) error {
+	err := store.Concurrently(len(files), func(i int) error {
+		if files[i].Name == SkippedName { // an export to other directories may have replaced it
+			return nil
+		}
+		return d.verify(ctx, found, files[i])
+	})
+	if err != nil {
+		return err
+	}
 	wanted := map[string]bool{}
-	for file, size := range sizeByPath {
-		name := strings.TrimPrefix(file, store.PathIn(d.Folder, ""))
-		if name == SkippedName { // an export to other directories may have replaced it
-			continue
-		}
-		if got, ok := found.sizes[name]; !ok || got != size {
-			return d.missing(name)
-		}
-		wanted[name] = true
+	for _, f := range files {
+		wanted[f.Name] = true
 	}
 	d.NoticeForeign(ctx, found)
 	// A claim precedes its staged files, so the claims must be read after the listing.
@@ -211,23 +213,6 @@ func (d Destination) Complete(ctx context.Context, found Contents, sizeByPath ma
 		return err
 	}
 	return d.remove(ctx, markers, dirs)
-}
-
-// IsOverwritten reports whether another upload of the same size may have replaced a part in a bucket.
-// Complete rejects any other size.
-func (d Destination) IsOverwritten(ctx context.Context, found Contents, f WrittenFile) bool {
-	bucket, ok := d.Store.(store.ConditionalStore)
-	listed := found.etags[f.Name]
-	if !ok || f.ETag == "" || listed == "" || listed == f.ETag || found.sizes[f.Name] != f.Size {
-		return false
-	}
-	// A server may spell the same ETag differently in its listings.
-	file, err := bucket.ReadIfMatch(ctx, f.Name, f.ETag, 0, 1)
-	if err != nil {
-		return true
-	}
-	_ = file.Close()
-	return false
 }
 
 // missing returns the error for a file that the export has written, and no longer finds.

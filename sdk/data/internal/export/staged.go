@@ -18,10 +18,9 @@ type WrittenFile struct {
 	Skipped int64  `json:"skipped,omitempty"`
 	// Staged is the file's name until it is published. Changed, its modification time in Unix
 	// nanoseconds, then tells it from the file that it replaces.
-	Staged  string `json:"staged,omitempty"`
-	Changed int64  `json:"changed,omitempty"`
-	// ETag tells a file in a bucket from one that has replaced it.
-	ETag string `json:"etag,omitempty" fanfold:"shapeless"`
+	Staged  string  `json:"staged,omitempty"`
+	Changed int64   `json:"changed,omitempty"`
+	Receipt Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
 	// Noticed is set for the first file, and has the notices of all.
 	Noticed map[string]int64 `json:"noticed,omitempty"`
 }
