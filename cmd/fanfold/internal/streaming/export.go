@@ -126,7 +126,7 @@ func listProbes(ctx context.Context, destination data.Store) (probes []string, _
 }
 
 // export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
-func (s *session) export(ctx context.Context, destination data.Store, result table, earlier []string) (err error) {
+func (s *session) export(ctx context.Context, destination data.Store, result table, earlier []string) error {
 	if s.lacksExporter(ctx) {
 		return errNoExporter
 	}
@@ -135,6 +135,27 @@ func (s *session) export(ctx context.Context, destination data.Store, result tab
 	if err := s.state.save(s.checkpoint); err != nil {
 		return err
 	}
+	request := streamexport.Request{
+		Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id), Earlier: earlier,
+	}
+	defer s.removeProbe(ctx, id)
+	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
+		return err
+	}
+	files, err := s.runExport(ctx, id, request, result.Counters.BytesWritten)
+	// Stopping the job can take a minute, in which a later export can finish. So this check follows it.
+	if errors.As(err, new(notExported)) && isTakenOver(ctx, destination, request.Probe, err) {
+		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
+	} else if err != nil {
+		return err
+	}
+	return checkParts(ctx, destination, files)
+}
+
+// runExport submits an export of the given size and waits for it. It stops the job before it returns.
+func (s *session) runExport(
+	ctx context.Context, id string, request streamexport.Request, size int64,
+) (_ []data.File, err error) {
 	defer func() {
 		stopErr := s.stopExport(ctx, id)
 		switch {
@@ -145,24 +166,12 @@ func (s *session) export(ctx context.Context, destination data.Store, result tab
 			err = stopErr
 		}
 	}()
-	request := streamexport.Request{
-		Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id), Earlier: earlier,
-	}
-	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
-		return err
-	}
 	job, err := newExport(s.RemoteQueue, layouts[s.Compress], s.CopySlow).Submit(ctx, s.client, request, sdk.JobID(id))
 	if err != nil {
-		return notExported("the export was not submitted: " + err.Error())
+		return nil, notExported("the export was not submitted: " + err.Error())
 	}
 	fmt.Fprintln(s.Err, "the workers write the output in job", id)
-	files, err := s.awaitExport(ctx, job, result.Counters.BytesWritten)
-	if errors.As(err, new(notExported)) && isTakenOver(ctx, destination, request.Probe, err) {
-		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
-	} else if err != nil {
-		return err
-	}
-	return checkParts(ctx, destination, files)
+	return s.awaitExport(ctx, job, size)
 }
 
 // isTakenOver reports whether a later export is why the workers have failed. Writing the output from
@@ -280,12 +289,30 @@ func checkParts(ctx context.Context, destination data.Store, files []data.File) 
 	return nil
 }
 
-// stopExport cancels an export job unless it has finished, and removes its probe. If ctx has not
-// ended, it also waits for the job's attempts, which could otherwise damage the next output.
-func (s *session) stopExport(ctx context.Context, id string) error {
+// forCleanup returns a context that ends interruptTimeout after ctx.
+func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
 	cleaning, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptTimeout, cancel) })
+	return cleaning, func() {
+		stop()
+		cancel()
+	}
+}
+
+// removeProbe removes the probe of an export job. If that fails, readers skip the file.
+func (s *session) removeProbe(ctx context.Context, id string) {
+	cleaning, cancel := forCleanup(ctx)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptTimeout, cancel) })()
+	if destination, err := data.Open(s.Output); err == nil {
+		_ = destination.Remove(cleaning, streamexport.ProbeName(id))
+	}
+}
+
+// stopExport cancels an export job unless it has finished. If ctx has not ended, it also waits for
+// the job's attempts, which could otherwise damage the next output.
+func (s *session) stopExport(ctx context.Context, id string) error {
+	cleaning, cancel := forCleanup(ctx)
+	defer cancel()
 	status, err := s.client.Status(cleaning, id)
 	state := sdk.StateOf(status)
 	if err == nil && state != sdk.Success && state != sdk.Failure && state != sdk.Canceled {
@@ -297,10 +324,9 @@ func (s *session) stopExport(ctx context.Context, id string) error {
 	if state != sdk.Success {
 		s.awaitAttempts(ctx, id)
 	}
-	if destination, err := data.Open(s.Output); err == nil { // readers skip these files if they remain
-		_ = destination.Remove(cleaning, streamexport.ProbeName(id))
-		if state != sdk.Success && ctx.Err() == nil { // while attempts run, other exports must wait
-			_ = destination.Remove(cleaning, streamexport.ClaimName(id))
+	if state != sdk.Success && ctx.Err() == nil { // while attempts run, other exports must wait
+		if destination, err := data.Open(s.Output); err == nil {
+			_ = destination.Remove(cleaning, streamexport.ClaimName(id)) // readers skip it if it remains
 		}
 	}
 	// The command reports the failure. Left in the dead-letter queue, it would call for a retry that

@@ -423,6 +423,30 @@ func TestExport_SubmitterYieldsToALaterExport(t *testing.T) {
 	})
 }
 
+func TestExport_SubmitterYieldsToOneThatFinishesWhileItsWorkersStop(t *testing.T) {
+	onRig(t, func(r *rig) {
+		r.onCreate = func(ctx context.Context, name string) error {
+			switch name {
+			case "out/part-00000.txt": // fails the job, once the other part has begun
+				time.Sleep(time.Second)
+				return sdk.Permanent(fs.ErrPermission)
+			case "out/part-00001.txt":
+				<-ctx.Done()
+				time.Sleep(5 * time.Second)
+				// A later export deletes the earlier probes at its turn, and its own at its end.
+				probes, err := listProbes(r.Context(), splitStore{r, "out"})
+				r.must(errors.Join(err, splitStore{r, "out"}.Remove(r.Context(), probes[0])))
+				return ctx.Err()
+			}
+			return nil
+		}
+		r.startWorker(false)
+		if err := Run(r.Context(), r.config); !errors.Is(err, errTakenOver) || len(r.submitted) > 0 {
+			r.Errorf("the command has written %q, and returned %v", r.submitted, err)
+		}
+	})
+}
+
 func TestExport_LeavesSuccessUntilItsTurn(t *testing.T) {
 	onRig(t, func(r *rig) {
 		ctx, interrupt := context.WithCancel(r.Context())

@@ -65,6 +65,7 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 		if err := s.stopExport(ctx, earlier.Export); err != nil {
 			return false, err
 		}
+		s.removeProbe(ctx, earlier.Export)
 		if err := s.removeMarker(ctx); err != nil {
 			return false, err
 		}
