@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"path"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -121,5 +123,28 @@ func TestExport_AcceptsTheSameContentUnderAnotherETag(t *testing.T) {
 				must(t, export(t.Context(), client))
 			})
 		}
+	}
+}
+
+func TestExport_SaysThatALaterOneHasReplacedItsParts(t *testing.T) {
+	client := startLateCluster(t)
+	var once sync.Once
+	behind(t, func(f *fake, _ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Query().Get("prefix") != "out/part-" {
+			return false
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.objects["out/part-00000.txt"] != nil { // the last step lists its parts
+			once.Do(func() {
+				maps.DeleteFunc(f.objects, func(key string, _ []byte) bool { return strings.HasPrefix(key, "out/.") })
+				f.objects["out/part-00000.txt"] = []byte("later")
+			})
+		}
+		return false
+	})
+	err := lateExports["job"](t.Context(), client)
+	if err == nil || !strings.Contains(err.Error(), datamarker.TakenOver) {
+		t.Error(err)
 	}
 }

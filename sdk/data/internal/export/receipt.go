@@ -36,18 +36,18 @@ func (d Destination) verify(ctx context.Context, found Contents, f WrittenFile) 
 	case !exists, size != f.Size && !hasReceipt:
 		return d.missing(f.Name)
 	case size != f.Size:
-		return d.overwritten(f.Name)
+		return d.overwritten(ctx, f.Name)
 	case !hasReceipt, found.etags[f.Name] == f.Receipt.ETag:
 		return nil
 	}
 	same, err := hasContent(ctx, bucket, f.Name, f.Receipt)
 	if errors.Is(err, fs.ErrPermission) { // the exports of release 0.7 needed no permission to read
 		notice.In(ctx).At("output").Add("the ETag of a part file has changed, so another upload may have replaced it: "+
-			"to check that, an export needs permission to read its destination", 0)
+			"run the export again, with permission to read its destination", 0)
 		return nil
 	}
 	if err == nil && !same {
-		return d.overwritten(f.Name)
+		return d.overwritten(ctx, f.Name)
 	}
 	return err
 }
@@ -70,7 +70,12 @@ func hasContent(ctx context.Context, bucket store.ConditionalStore, name string,
 	return sum.Sum64() == r.Sum, err
 }
 
-func (d Destination) overwritten(name string) error {
+// overwritten returns the error for a replaced part. A lost turn comes first, because it tells the
+// user, and `fanfold mapreduce`, that the other rows are the newer ones.
+func (d Destination) overwritten(ctx context.Context, name string) error {
+	if err := d.CheckTurn(ctx); err != nil {
+		return err
+	}
 	return sdk.Permanent(fmt.Errorf("another export, perhaps a killed one, has replaced %s after this one wrote it: "+
 		"check that nothing else writes there, and start a new export", store.PathIn(d.Folder, name)))
 }
