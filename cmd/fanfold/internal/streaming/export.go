@@ -77,12 +77,15 @@ func (s *session) writeOutput(ctx context.Context, result table) error {
 		return err
 	}
 	if s.workersWrite() {
-		err := s.export(ctx, destination, result, earlier)
+		probe, err := s.export(ctx, destination, result, earlier)
+		if probe != "" { // it stays until the end, so that nothing delays the writing after yieldToLater
+			defer s.removeProbe(ctx, probe)
+		}
 		reason, ok := errors.AsType[notExported](err)
 		if !ok || ctx.Err() != nil {
 			return err
 		}
-		if err := s.yieldToLater(ctx, destination, earlier); err != nil {
+		if err := s.yieldToLater(ctx, destination, probe, earlier); err != nil {
 			return err
 		}
 		fmt.Fprintln(s.Err, "note: the output passes through this machine, because", output.OneLine(reason.Error()))
@@ -99,15 +102,19 @@ func (s *session) writeOutput(ctx context.Context, result table) error {
 }
 
 // yieldToLater fails if another command has submitted an export since the earlier probes were listed.
-// This process takes no turn, so it would make that export fail, or mix its parts with the newer ones.
-func (s *session) yieldToLater(ctx context.Context, destination data.Store, earlier []string) error {
+// This process takes no turn, so it would make that export fail, or replace its newer rows. A later
+// export has a probe until it has finished, and deletes the given one, if any, at its turn.
+func (s *session) yieldToLater(ctx context.Context, destination data.Store, own string, earlier []string) error {
 	probes, err := listProbes(ctx, destination)
-	own := streamexport.ProbeName(s.checkpoint.Export)
+	if err != nil {
+		return err
+	}
 	isLater := func(probe string) bool { return probe != own && !slices.Contains(earlier, probe) }
-	if slices.ContainsFunc(probes, isLater) {
+	isSuperseded := own != "" && !slices.Contains(probes, own)
+	if isSuperseded || slices.ContainsFunc(probes, isLater) {
 		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
 	}
-	return err
+	return nil
 }
 
 // maxProbes limits the probes that one run deletes. Each is that of a running or killed command.
@@ -126,30 +133,31 @@ func listProbes(ctx context.Context, destination data.Store) (probes []string, _
 }
 
 // export has the workers write the output. When it returns, they have stopped, unless ctx has ended.
-func (s *session) export(ctx context.Context, destination data.Store, result table, earlier []string) error {
+// The caller must remove the probe, which is "" if there is none.
+func (s *session) export(
+	ctx context.Context, destination data.Store, result table, earlier []string,
+) (probe string, _ error) {
 	if s.lacksExporter(ctx) {
-		return errNoExporter
+		return "", errNoExporter
 	}
 	id := sdk.NewJobID()
 	s.checkpoint.Export = id
 	if err := s.state.save(s.checkpoint); err != nil {
-		return err
+		return "", err
 	}
-	request := streamexport.Request{
-		Table: result.Stored, Folder: s.Output, Probe: streamexport.ProbeName(id), Earlier: earlier,
+	probe = streamexport.ProbeName(id)
+	if err := upload(ctx, destination, probe, strings.NewReader("")); err != nil {
+		return probe, err
 	}
-	defer s.removeProbe(ctx, id)
-	if err := upload(ctx, destination, request.Probe, strings.NewReader("")); err != nil {
-		return err
-	}
+	request := streamexport.Request{Table: result.Stored, Folder: s.Output, Probe: probe, Earlier: earlier}
 	files, err := s.runExport(ctx, id, request, result.Counters.BytesWritten)
-	// Stopping the job can take a minute, in which a later export can finish. So this check follows it.
-	if errors.As(err, new(notExported)) && isTakenOver(ctx, destination, request.Probe, err) {
-		return fmt.Errorf("%s: %w", s.Output, errTakenOver)
-	} else if err != nil {
-		return err
+	switch {
+	case err == nil:
+		return probe, checkParts(ctx, destination, files)
+	case strings.Contains(err.Error(), datamarker.TakenOver): // writing from here would replace newer rows
+		return probe, fmt.Errorf("%s: %w", s.Output, errTakenOver)
 	}
-	return checkParts(ctx, destination, files)
+	return probe, err
 }
 
 // runExport submits an export of the given size and waits for it. It stops the job before it returns.
@@ -172,18 +180,6 @@ func (s *session) runExport(
 	}
 	fmt.Fprintln(s.Err, "the workers write the output in job", id)
 	return s.awaitExport(ctx, job, size)
-}
-
-// isTakenOver reports whether a later export is why the workers have failed. Writing the output from
-// here would then replace newer rows.
-func isTakenOver(ctx context.Context, destination data.Store, probe string, failure error) bool {
-	if strings.Contains(failure.Error(), datamarker.TakenOver) {
-		return true
-	}
-	for range destination.List(ctx, probe) {
-		return false
-	}
-	return true // a later command has deleted the probe
 }
 
 // awaitExport returns the files of the export, unless it fails or stays blocked.
@@ -300,11 +296,11 @@ func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // removeProbe removes the probe of an export job. If that fails, readers skip the file.
-func (s *session) removeProbe(ctx context.Context, id string) {
+func (s *session) removeProbe(ctx context.Context, probe string) {
 	cleaning, cancel := forCleanup(ctx)
 	defer cancel()
 	if destination, err := data.Open(s.Output); err == nil {
-		_ = destination.Remove(cleaning, streamexport.ProbeName(id))
+		_ = destination.Remove(cleaning, probe)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/api/storefiles"
+	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -65,7 +66,7 @@ func (s *session) resume(ctx context.Context) (bool, error) {
 		if err := s.stopExport(ctx, earlier.Export); err != nil {
 			return false, err
 		}
-		s.removeProbe(ctx, earlier.Export)
+		s.removeProbe(ctx, streamexport.ProbeName(earlier.Export))
 		if err := s.removeMarker(ctx); err != nil {
 			return false, err
 		}
