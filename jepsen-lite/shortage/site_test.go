@@ -100,9 +100,20 @@ func check(t *testing.T, err error) {
 func (s *site) check(err error) {
 	s.t.Helper()
 	if cause := context.Cause(s.ctx); cause != nil {
+		s.logUnfinished()
 		s.t.Fatalf("%v (then: %v)", cause, err)
 	}
 	check(s.t, err)
+}
+
+// logUnfinished logs the jobs that are still running, which tells a stuck job from a lost response.
+func (s *site) logUnfinished() {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	for _, args := range [][]string{{"job", "list", "--state", "RUNNING"}, {"worker", "list"}, {"doctor"}} {
+		out, _ := s.commandUntil(ctx, args...) // the output has the error
+		s.t.Logf("fanfold %v:\n%s", args, out)
+	}
 }
 
 // start starts nodes as a service manager would, and waits until they are ready.
@@ -216,8 +227,10 @@ func (s *site) addresses() (all []string) {
 }
 
 // command runs the command line against the cluster's normal addresses.
-func (s *site) command(args ...string) (string, error) {
-	cmd := exec.CommandContext(s.ctx, *fanfold, args...)
+func (s *site) command(args ...string) (string, error) { return s.commandUntil(s.ctx, args...) }
+
+func (s *site) commandUntil(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, *fanfold, args...)
 	cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+strings.Join(s.addresses(), ","))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
