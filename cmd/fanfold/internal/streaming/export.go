@@ -78,7 +78,7 @@ func (s *session) writeOutput(ctx context.Context, result table) error {
 	}
 	if s.workersWrite() {
 		probe, err := s.export(ctx, destination, result, earlier)
-		if probe != "" { // it stays until the end, so that nothing delays the writing after yieldToLater
+		if probe != "" { // it stays until the end, because yieldToLater looks for it
 			defer s.removeProbe(ctx, probe)
 		}
 		reason, ok := errors.AsType[notExported](err)
