@@ -82,6 +82,9 @@ func (s *steadyLoad) connect(ctx context.Context, task *sdk.Task[Item, Done], cl
 	for _, client := range clients {
 		s.unfinished <- struct{}{}
 		group.Go(func() error {
+			// Without a deadline, a client gives up if it has not reached a node within 2.5 seconds.
+			ctx, cancel := context.WithTimeout(ctx, startTimeout)
+			defer cancel()
 			_, err := task.Submit(ctx, client, randomItem(steadyPayload), sdk.Retain(s.Span))
 			return err
 		})
