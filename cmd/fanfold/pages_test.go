@@ -54,6 +54,8 @@ func pageScript(page string, transcripts bool) (script string, commands int) {
 			commands++
 		case strings.HasPrefix(command, "fanfold dev"), strings.HasPrefix(command, "fanfold server"):
 			shown = false // the script's node replaces it
+		case strings.HasPrefix(command, "fanfold bench "):
+			shown = false // it would starve other tests for minutes; testdata/full/bench.txt has short runs
 		case strings.HasPrefix(command, "fanfold worker exec "), strings.HasPrefix(command, "fanfold worker watch "):
 			fmt.Fprintf(&b, "exec%s &\n", scriptCommand(command)) // until the page ends
 			commands++
