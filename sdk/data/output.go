@@ -33,7 +33,8 @@ const parallelWrites = 4
 //
 // The files replace the directory's existing partition files of this layout, and _SUCCESS appears
 // last. A [Source] gets the old rows, the new rows or an error, never a mixture. A local directory
-// keeps its old files until all new ones are written.
+// keeps its old files until all new ones are written. In a bucket, a late request of an interrupted
+// export can still change the files; Write logs a warning if there may be such a request.
 //
 // Write is idempotent, but concurrent writes of different tables need different directories: only
 // export jobs take turns. The files belong to the caller and outlive the job.
@@ -82,7 +83,8 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 	if err != nil {
 		return nil, err
 	}
-	return o.end(ctx, endInput[partFile]{Written: files, Folder: in.Folder})
+	settings := []dividedPartition{{partition: parts[0]}}
+	return o.end(ctx, endInput[partFile]{Written: files, Folder: in.Folder, Parts: settings})
 }
 
 // inParallel calls write for each part. After an error it still returns the results so far.
@@ -407,6 +409,8 @@ func (o *output) write(ctx context.Context, p partition) (partFile, error) {
 	}
 	ctx = d.DuringTurn(ctx)
 	defer d.KeepTurn(ctx)()
+	ctx, done := d.TrackRequests(ctx, o.layout.Beside(""))
+	defer done()
 	if !o.plain && p.Name == export.Part(0, "."+string(o.layout)) {
 		if err := d.CheckColumns(ctx, nil); errors.Is(err, export.ErrOtherColumns) {
 			notice.In(ctx).At("output").Add(err.Error(), 0)

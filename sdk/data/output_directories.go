@@ -248,6 +248,8 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 			return nil, err
 		}
 	}
+	ctx, done := d.TrackRequests(ctx, o.layout.Beside(sorter.Directories...))
+	defer done()
 	if !d.Stages() {
 		var names []string
 		for _, dir := range sorter.Directories {

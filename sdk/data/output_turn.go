@@ -174,6 +174,10 @@ func complete(ctx context.Context, d export.Destination, tables string, scope cl
 	if err != nil {
 		return err
 	}
+	// An upload that is completed before this shows in the listing.
+	if err := d.SettleLateRequests(ctx, scope); err != nil {
+		return err
+	}
 	found, err := d.Contents(ctx, scope)
 	if err != nil {
 		return err
@@ -197,6 +201,8 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 	if err != nil {
 		return err
 	}
+	ctx, done := d.TrackRequests(ctx, scope)
+	defer done()
 	// Without a checkpoint, an attempt could not tell a turn that it has ended from a lost one.
 	isJob := d.Claim.Owner.IsJob()
 	var noticed Counters

@@ -24,6 +24,7 @@ type fake struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	uploads map[string]map[int][]byte
+	keys    map[string]string // of the uploads
 	calls   int
 	trouble int // every so many calls one fails; 0: none
 	cut     int // of so many bytes a stream sends no more; 0: all
@@ -54,6 +55,8 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodGet && q.Get("list-type") == "2":
 		f.list(w, q.Get("prefix"), q.Get("continuation-token"))
+	case r.Method == http.MethodGet && q.Has("uploads"):
+		f.listUploads(w, q.Get("prefix"), q.Get("upload-id-marker"))
 	case r.Method == http.MethodGet:
 		f.get(w, r, key)
 	case r.Method == http.MethodPost && q.Has("delete"):
@@ -69,6 +72,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPost && q.Has("uploads"):
 		id := fmt.Sprint("upload/+", f.calls)
 		f.uploads[id], f.token = map[int][]byte{}, r.Header.Get("X-Amz-Meta-"+tokenKey)
+		if f.keys == nil {
+			f.keys = map[string]string{}
+		}
+		f.keys[id] = key
 		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
 	case r.Method == http.MethodPut && q.Has("partNumber"):
 		n, _ := strconv.Atoi(q.Get("partNumber"))
@@ -144,6 +151,29 @@ func (f *fake) list(w http.ResponseWriter, prefix, after string) {
 			break
 		}
 		page.Contents = append(page.Contents, entry{url.QueryEscape(key), tagOf(f.objects[key]), len(f.objects[key]), written})
+	}
+	_ = xml.NewEncoder(w).Encode(page)
+}
+
+// listUploads returns one upload in each page.
+func (f *fake) listUploads(w http.ResponseWriter, prefix, after string) {
+	type upload struct {
+		Key string
+		ID  string `xml:"UploadId"`
+	}
+	var page struct {
+		XMLName     xml.Name `xml:"ListMultipartUploadsResult"`
+		Upload      []upload
+		IsTruncated bool
+		Next        string `xml:"NextUploadIdMarker"`
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.uploads)) {
+		if id > after && strings.HasPrefix(f.keys[id], prefix) {
+			page.Upload = []upload{{f.keys[id], id}}
+			page.IsTruncated = true
+			page.Next = id
+			break
+		}
 	}
 	_ = xml.NewEncoder(w).Encode(page)
 }

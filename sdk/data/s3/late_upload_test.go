@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -72,8 +73,9 @@ func startLateCluster(t *testing.T) *sdk.Client {
 	cluster, err := sdktest.Start()
 	must(t, err)
 	t.Cleanup(func() { cluster.Close() })
-	cluster.StartWorker(sdk.WorkerConfig{}, lateRows, lateFlat, lateByDay)
-	return cluster.Client()
+	cluster.StartWorker(sdk.WorkerConfig{}, lateRows, lateFlat, lateByDay, copiedFlat, copiedByDay)
+	cluster.ConfigureClients(func(config *sdk.ClientConfig) { config.Logger = slog.Default() })
+	return cluster.NewClient("submitter")
 }
 
 func TestExport_FailsIfALateUploadHasReplacedAPart(t *testing.T) {

@@ -36,6 +36,8 @@ type requestError struct {
 	// needsAction is set if somebody has to fix the cause: this machine's credentials or clock, or a
 	// full store. The request then does not wait for minutes.
 	needsAction bool
+	// unanswered is set if the request was sent, and the store may yet carry it out.
+	unanswered bool
 }
 
 func (e *requestError) Error() string { return e.err.Error() }
@@ -166,10 +168,20 @@ func (s *store) send(
 		return nil
 	}
 	failed := classify(err)
+	failed.unanswered = isUnanswered(failed)
 	if failed.throttled() {
 		pause = s.pause
 	}
 	return failed
+}
+
+// isUnanswered reports whether a request may have left this machine without an answer from the store.
+// A gateway that gives up on the store does not stop it either.
+func isUnanswered(failed *requestError) bool {
+	if network, ok := errors.AsType[*net.OpError](failed.err); ok && network.Op == "dial" {
+		return false
+	}
+	return failed.status == 0 || failed.status == http.StatusBadGateway || failed.status == http.StatusGatewayTimeout
 }
 
 // do makes a request until it succeeds or gives up; see retries. The SDK's own retries would not
@@ -187,6 +199,9 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 			region = learned.(string)
 		}
 		failed := s.send(ctx, c, region, isStale, request)
+		if isChange && failed != nil && failed.unanswered {
+			blobs.ReportUnanswered(ctx)
+		}
 		switch {
 		case failed == nil:
 			return nil

@@ -89,7 +89,9 @@ func (g guard) Do(request *http.Request) (*http.Response, error) {
 func checkResponse(request *http.Request, response *http.Response) error {
 	page := fmt.Errorf("%w: it is a web page", errNotS3)
 	success := response.StatusCode/100 == 2
-	if success && request.Method == http.MethodGet && !request.URL.Query().Has("list-type") {
+	query := request.URL.Query()
+	isListing := query.Has("list-type") || query.Has("uploads")
+	if success && request.Method == http.MethodGet && !isListing {
 		if response.Header.Get("Etag") == "" && strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
 			return page // an object may be HTML too, but has an ETag
 		}

@@ -224,8 +224,5 @@ func (w *writer) Abort() {
 	// If this fails, the bucket's lifecycle rule aborts the upload later.
 	hasty := *w.store
 	hasty.FailFast()
-	_ = hasty.do(ctx, "abort", w.key, func(c *s3.Client, options option) error {
-		_, err := c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload}, options)
-		return err
-	})
+	_ = hasty.abort(ctx, w.key, *w.upload)
 }

@@ -28,6 +28,8 @@
 //   - The history records which jobs have exported to a destination, so that the retry of an old
 //     job does not replace a later export (retry.go). It is kept with the jobs' tables, and not in
 //     the destination.
+//   - An intent is a hidden file in a bucket, which an attempt keeps while it changes files. One that
+//     remains shows that a request may still arrive (late.go).
 //   - A notice is a warning that a job reports to its user; see package notice.
 //
 // # Example
@@ -52,7 +54,8 @@
 //
 // If the job fails between steps 2 and 4, the marker stays until a retry or a later export has
 // completed the directory. In a bucket, nothing is staged: the tasks write their parts in step 3,
-// after the marker, and step 4 also compares each part with its Receipt.
+// after the marker. Step 4 then begins with Destination.SettleLateRequests, and also compares each
+// part with its Receipt.
 //
 // # Rarer cases
 //

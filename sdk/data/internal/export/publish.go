@@ -44,6 +44,8 @@ type Destination struct {
 	Tables string
 	// Race is set in a task that may have a second attempt at the same time.
 	Race *Race
+
+	sender *claim.Sender // see TrackRequests
 }
 
 // Stages reports whether files can be renamed, so that the old ones stay until all new ones are
@@ -92,6 +94,9 @@ func (d Destination) KeepTurn(ctx context.Context) (stop func()) {
 // marker again and removes _SUCCESS, unless that is still the _SUCCESS of this export.
 func (d Destination) Change(ctx context.Context, name string, change func() error) error {
 	if err := d.WinRace(ctx); err != nil {
+		return err
+	}
+	if err := d.sender.Announce(ctx); err != nil {
 		return err
 	}
 	if err := d.CheckTurn(ctx); err != nil {

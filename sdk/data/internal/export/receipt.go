@@ -14,12 +14,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// A request that has been sent cannot be withdrawn. So the upload of a killed or displaced export
-// may reach a bucket after a later export has written the same part. The later export then fails.
-// It must not write the part again, since an export without a turn cannot tell that it is the later.
-//
-// Conditional uploads would also stop some requests that arrive after the last step. But compatible
-// servers variously ignore them, reject them, or discard the whole upload.
+// The upload of a killed or displaced export may reach a bucket after a later export has written the
+// same part. If it arrives before the last step of the later export, that export fails. It must not
+// write the part again, since an export without a turn cannot tell that it is the later. For a
+// request that arrives after the last step, see late.go.
 
 // Receipt identifies what an export has uploaded to a bucket. It is zero for a file in a directory,
 // and for one that a worker of release 0.7 has written.

@@ -18,6 +18,15 @@ import (
 // maxClockOffset is how far a destination's clock may be off for the times of its files to count.
 const maxClockOffset = time.Minute
 
+// history returns the destination's history, if its data store is known.
+func (d Destination) history() (_ claim.History, ok bool) {
+	if d.Tables == "" {
+		return claim.History{}, false
+	}
+	history, err := claim.OpenHistory(d.Tables, d.Folder)
+	return history, err == nil
+}
+
 // LacksHistory reports whether err, which came from reading or writing the history, lets the export
 // continue without it. That is so for a denied permission, unless the export is stated: an access
 // policy that was written for release 0.6 may allow only the prefixes which that release used.

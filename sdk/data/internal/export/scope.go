@@ -108,8 +108,7 @@ func (d Destination) Contents(ctx context.Context, scope claim.Scope) (Contents,
 	c := Contents{sizes: map[string]int64{}, etags: map[string]string{}, changed: map[string]time.Time{}}
 	for _, e := range slices.Concat(listed...) {
 		dir, extension := SplitPart(e.Name)
-		_, isHive := ColumnsOf(dir)
-		inScope := isHive && scope.Contains(dir)
+		inScope := isInScope(dir, scope)
 		hidden := HiddenExtension(e.Name)
 		switch {
 		case inScope && d.Layout.Replaces(extension):
@@ -130,6 +129,12 @@ func (d Destination) Contents(ctx context.Context, scope claim.Scope) (Contents,
 		}
 	}
 	return c, err
+}
+
+// isInScope reports whether a directory is in a scope, which has only Hive-style directories.
+func isInScope(dir string, scope claim.Scope) bool {
+	_, isHive := ColumnsOf(dir)
+	return isHive && scope.Contains(dir)
 }
 
 // NewestPart returns when the newest part was written.

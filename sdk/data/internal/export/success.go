@@ -21,6 +21,9 @@ import (
 // causes only a notice.
 func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
 	isComplete := func(ctx context.Context) (bool, error) { return d.isComplete(ctx, hasDirectories) }
+	if err := d.sender.Announce(ctx); err != nil {
+		return err
+	}
 	return d.Claim.Finish(ctx, func() error {
 		if complete, err := isComplete(ctx); !complete {
 			return err
@@ -91,11 +94,8 @@ func (d Destination) isOwnSuccess(ctx context.Context) bool {
 
 // lastSuccess returns the history, and when _SUCCESS was written. ok is false if one is missing.
 func (d Destination) lastSuccess(ctx context.Context) (_ claim.History, written time.Time, ok bool) {
-	if d.Tables == "" || !d.Claim.Owner.IsJob() {
-		return claim.History{}, written, false
-	}
-	history, err := claim.OpenHistory(d.Tables, d.Folder)
-	if err != nil {
+	history, ok := d.history()
+	if !ok || !d.Claim.Owner.IsJob() {
 		return history, written, false
 	}
 	for e, err := range d.Store.List(ctx, SuccessMarker) {

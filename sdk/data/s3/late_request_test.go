@@ -1,0 +1,239 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+var (
+	copiedRows = data.Map("copied", func(_ context.Context, text string, emit func(lateRow)) error {
+		emit(lateRow{Day: 1, Text: text})
+		return nil
+	}, sdk.CopySlow())
+	copiedFlat  = copiedRows.Written(data.AsLines)
+	copiedByDay = copiedRows.WrittenRows(data.AsLines, "day")
+)
+
+const lateNotice = "a late request of it may still change these files"
+
+// divertLog is captureLog for a test whose workers log while it reads. take empties the log.
+func divertLog(t *testing.T) (take func() string) {
+	path := filepath.Join(t.TempDir(), "log")
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	must(t, err)
+	previous := slog.Default()
+	slog.SetDefault(slog.New(slog.NewTextHandler(file, nil)))
+	t.Cleanup(func() {
+		slog.SetDefault(previous)
+		_ = file.Close()
+	})
+	return func() string {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		must(t, file.Truncate(0))
+		return string(text)
+	}
+}
+
+// delayer keeps back the first request that would publish a part, as a slow proxy does.
+type delayer struct {
+	once    sync.Once
+	held    chan struct{}
+	deliver func()
+	// answer responds in place of the bucket.
+	answer http.HandlerFunc
+}
+
+func newDelayer(answer http.HandlerFunc) *delayer {
+	return &delayer{held: make(chan struct{}), answer: answer}
+}
+
+func neverAnswer(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+
+func (d *delayer) intercept(f *fake, w http.ResponseWriter, r *http.Request) (isFirst bool) {
+	publishing := http.MethodPut
+	if r.URL.Query().Has("uploadId") {
+		publishing = http.MethodPost
+	}
+	if !isPart(r) || r.Method != publishing {
+		return false
+	}
+	d.once.Do(func() { isFirst = true })
+	if !isFirst {
+		return false
+	}
+	body, _ := io.ReadAll(r.Body)
+	late := r.Clone(context.Background())
+	late.Body = io.NopCloser(bytes.NewReader(body))
+	d.deliver = func() { f.ServeHTTP(httptest.NewRecorder(), late) }
+	close(d.held)
+	d.answer(w, r)
+	return true
+}
+
+// exported returns the files in s3://bucket/out.
+func exported(f *fake) map[string]string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	files := map[string]string{}
+	for key, content := range f.objects {
+		if name, ok := strings.CutPrefix(key, "out/"); ok {
+			files[name] = string(content)
+		}
+	}
+	return files
+}
+
+func wantOnlyOutput(t *testing.T, f *fake) {
+	t.Helper()
+	names := slices.Sorted(maps.Keys(exported(f)))
+	isHidden := func(name string) bool { return strings.Contains("/"+name, "/.") }
+	if !slices.Contains(names, "_SUCCESS") || slices.ContainsFunc(names, isHidden) {
+		t.Errorf("the destination has %q", names)
+	}
+}
+
+// cancelWhileHeld exports the text "old", and cancels the job once its request is kept back.
+func cancelWhileHeld(t *testing.T, c *sdk.Client, w *sdk.Workflow[data.Route[string], []data.File], d *delayer) string {
+	job, err := w.Submit(t.Context(), c, data.List("old").To("s3://bucket/out"))
+	must(t, err)
+	<-d.held
+	must(t, c.Cancel(t.Context(), job.ID(), "wrong input"))
+	return job.ID()
+}
+
+func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
+	client := startLateCluster(t)
+	for _, workflow := range []*sdk.Workflow[data.Route[string], []data.File]{copiedFlat, copiedByDay} {
+		t.Run(workflow.Name(), func(t *testing.T) {
+			t.Setenv(data.AddressVariable, t.TempDir())
+			delayed := newDelayer(neverAnswer)
+			var aborted atomic.Bool
+			_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+				// A killed worker would not abort its own upload.
+				if r.Method == http.MethodDelete && r.URL.Query().Has("uploadId") && !aborted.Swap(true) {
+					return true
+				}
+				return delayed.intercept(f, w, r)
+			})
+			cancelWhileHeld(t, client, workflow, delayed)
+			_, err := runJob(t.Context(), client, workflow, data.List("new").To("s3://bucket/out"))
+			must(t, err)
+			want := exported(f)
+			delayed.deliver()
+			if diff := cmp.Diff(want, exported(f)); diff != "" {
+				t.Errorf("the late request has changed the output:\n%s", diff)
+			}
+			wantOnlyOutput(t, f)
+		})
+	}
+}
+
+func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	for name, workflow := range map[string]*sdk.Workflow[data.Route[string], []data.File]{
+		"job": lateFlat, "job by day": lateByDay, "process": lateFlat,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(data.AddressVariable, t.TempDir())
+			delayed := newDelayer(neverAnswer)
+			_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+				if r.Method == http.MethodGet && r.URL.Query().Has("uploads") {
+					return refuse(w, http.StatusForbidden, "AccessDenied") // which must not fail the export
+				}
+				return delayed.intercept(f, w, r)
+			})
+			canceled := cancelWhileHeld(t, client, workflow, delayed)
+			for range 2 { // the request can damage the second export too
+				must(t, lateExports[name](t.Context(), client))
+				if log := takeLog(); !strings.Contains(log, "job "+canceled+" was writing here") {
+					t.Errorf("the log does not name job %s:\n%s", canceled, log)
+				}
+				wantOnlyOutput(t, f)
+			}
+		})
+	}
+}
+
+func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		for status, isAnswer := range map[int]bool{http.StatusGatewayTimeout: false, http.StatusInternalServerError: true} {
+			t.Run(fmt.Sprint(name, "/", status), func(t *testing.T) {
+				t.Setenv(data.AddressVariable, t.TempDir())
+				delayed := newDelayer(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+				_, f := behind(t, delayed.intercept)
+				for i, want := range []bool{false, !isAnswer} {
+					must(t, export(t.Context(), client))
+					if log := takeLog(); strings.Contains(log, lateNotice) != want {
+						t.Errorf("export %d: want a notice: %v\n%s", i+1, want, log)
+					}
+					wantOnlyOutput(t, f)
+				}
+			})
+		}
+	}
+}
+
+func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	const intent = ".new-.export-000000000007-1"
+	for name, c := range map[string]struct {
+		dir                string
+		age                time.Duration
+		noticed, staysOpen bool
+	}{
+		"recent":            {dir: "day=1/", age: 29 * time.Minute, noticed: true},
+		"expired":           {dir: "day=1/", age: 31 * time.Minute},
+		"another directory": {dir: "day=3/", staysOpen: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(data.AddressVariable, t.TempDir())
+			s, f := behind(t, func(*fake, http.ResponseWriter, *http.Request) bool { return false })
+			s.prefix = "out/"
+			const format = `{"export":"000000000007","scope":{"format":"txt","dirs":[%q]},"written":%q}`
+			must(t, put(t, s, intent, fmt.Appendf(nil, format, c.dir, time.Now().Add(-c.age).Format(time.RFC3339))))
+			foreign := []string{"day=1/notes.txt", "day=1/part-00000.csv", "day=4/part-00000.txt"}
+			part := c.dir + "part-00009.txt"
+			for _, name := range append(foreign, part) {
+				openUpload(t, s, name)
+			}
+			must(t, lateExports["job by day"](t.Context(), client))
+			if log := takeLog(); strings.Contains(log, lateNotice) != c.noticed {
+				t.Errorf("want a notice: %v\n%s", c.noticed, log)
+			}
+			uploads, err := s.Uploads(t.Context())
+			must(t, err)
+			open := map[string]bool{part: false}
+			for _, upload := range uploads {
+				open[upload.Name] = true
+			}
+			_, hasIntent := exported(f)[intent]
+			if len(open) != len(foreign)+1 || open[part] != c.staysOpen || hasIntent != c.staysOpen {
+				t.Errorf("the open uploads are %v; the intent remains: %v", open, hasIntent)
+			}
+		})
+	}
+}
