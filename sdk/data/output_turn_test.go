@@ -207,6 +207,7 @@ func TestExport_RetryRepairsButReplacesNoLaterExport(t *testing.T) {
 			s.must(s.outcome(later))
 			s.must(outdated.Retry(s.Context()))
 			wantError(s.T, s.outcome(outdated), "a later export")
+			settle() // its other task may not have started yet, and would stop at the next job's gate
 			s.wantExport(dir, "2nd")
 		}
 		for _, start := range exportForms {
