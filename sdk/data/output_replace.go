@@ -103,8 +103,12 @@ func (o *output) beginReplacing(ctx context.Context, d export.Destination, in ex
 	if err != nil {
 		return err
 	}
-	if in.Table.Rows == 0 { // the last step has no file that could carry the notice
+	if in.Table.Rows == 0 { // the last step has no file that could carry a notice
 		d.NoticeForeign(ctx, old)
+		d.Tables = in.Table.Store
+		if err := d.NoticeLateRequests(ctx, scope); err != nil {
+			return err
+		}
 	}
 	if d.Stages() {
 		return nil

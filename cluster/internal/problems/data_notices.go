@@ -183,7 +183,8 @@ func (f *Facts) dataNotices() (all []found) {
 			SinceMs:  runs[len(runs)-1].AtMS,
 			Evidence: evidence,
 			Advice: "Check what the run has written, fix the cause, and trigger it again for the same time. " +
-				"The option Strict fails such a job before it publishes, and accepts expected notices.",
+				"The option Strict fails a job with a notice about values before it publishes, " +
+				"and accepts expected notices.",
 			Command: f.command("job", "show", newest.Job.String()),
 		}, name})
 	}

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,11 +25,15 @@ import (
 
 var (
 	copiedRows = data.Map("copied", func(_ context.Context, text string, emit func(lateRow)) error {
-		emit(lateRow{Day: 1, Text: text})
+		if text != "" {
+			emit(lateRow{Day: 1, Text: text})
+			emit(lateRow{Day: 2, Text: text})
+		}
 		return nil
 	}, sdk.CopySlow())
 	copiedFlat  = copiedRows.Written(data.AsLines)
 	copiedByDay = copiedRows.WrittenRows(data.AsLines, "day")
+	copiedDay   = copiedRows.ReplacedRows(data.AsLines, "day")
 )
 
 const lateNotice = "a late request of it may still change these files"
@@ -54,7 +57,8 @@ func divertLog(t *testing.T) (take func() string) {
 	}
 }
 
-// delayer keeps back the first request that would publish a part, as a slow proxy does.
+// delayer keeps back the first request that would publish a part, as a slow proxy does. It lets
+// those for day=1/ pass, so that the part is not the first of its task.
 type delayer struct {
 	once    sync.Once
 	held    chan struct{}
@@ -74,7 +78,7 @@ func (d *delayer) intercept(f *fake, w http.ResponseWriter, r *http.Request) (is
 	if r.URL.Query().Has("uploadId") {
 		publishing = http.MethodPost
 	}
-	if !isPart(r) || r.Method != publishing {
+	if !isPart(r) || r.Method != publishing || strings.Contains(r.URL.Path, "/day=1/") {
 		return false
 	}
 	d.once.Do(func() { isFirst = true })
@@ -112,32 +116,56 @@ func wantOnlyOutput(t *testing.T, f *fake) {
 	}
 }
 
-// cancelWhileHeld exports the text "old", and cancels the job once its request is kept back.
-func cancelWhileHeld(t *testing.T, c *sdk.Client, w *sdk.Workflow[data.Route[string], []data.File], d *delayer) string {
-	job, err := w.Submit(t.Context(), c, data.List("old").To("s3://bucket/out"))
+type textExport = *sdk.Workflow[data.Route[string], []data.File]
+
+// cancelWhileHeld exports a text, and cancels the job once its request is kept back.
+func cancelWhileHeld(t *testing.T, c *sdk.Client, w textExport, text string, d *delayer) (job string) {
+	submitted, err := w.Submit(t.Context(), c, data.List(text).To("s3://bucket/out"))
 	must(t, err)
 	<-d.held
-	must(t, c.Cancel(t.Context(), job.ID(), "wrong input"))
-	return job.ID()
+	must(t, c.Cancel(t.Context(), submitted.ID(), "wrong input"))
+	return submitted.ID()
 }
 
 func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 	client := startLateCluster(t)
-	for _, workflow := range []*sdk.Workflow[data.Route[string], []data.File]{copiedFlat, copiedByDay} {
-		t.Run(workflow.Name(), func(t *testing.T) {
+	for name, c := range map[string]struct {
+		canceled textExport
+		text     string
+		later    string // a key of lateExports, or else the same workflow runs again
+		emptied  bool
+	}{
+		"flat":                {canceled: copiedFlat, text: "old", later: "job"},
+		"by day":              {canceled: copiedByDay, text: "old", later: "job by day"},
+		"empty part":          {canceled: copiedFlat, later: "job"},
+		"before a process":    {canceled: copiedFlat, text: "old", later: "process"},
+		"emptied destination": {canceled: copiedFlat, text: "old", emptied: true},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Setenv(data.AddressVariable, t.TempDir())
 			delayed := newDelayer(neverAnswer)
-			var aborted atomic.Bool
-			_, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
-				// A killed worker would not abort its own upload.
-				if r.Method == http.MethodDelete && r.URL.Query().Has("uploadId") && !aborted.Swap(true) {
-					return true
+			var once sync.Once
+			stopped := make(chan struct{})
+			s, f := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) (dropped bool) {
+				if r.Method == http.MethodDelete && r.URL.Query().Has("uploadId") {
+					once.Do(func() { // a killed worker would not abort its own upload
+						dropped = true
+						close(stopped)
+					})
 				}
-				return delayed.intercept(f, w, r)
+				return dropped || delayed.intercept(f, w, r)
 			})
-			cancelWhileHeld(t, client, workflow, delayed)
-			_, err := runJob(t.Context(), client, workflow, data.List("new").To("s3://bucket/out"))
-			must(t, err)
+			cancelWhileHeld(t, client, c.canceled, c.text, delayed)
+			<-stopped
+			if c.emptied {
+				t.Setenv(data.AddressVariable, t.TempDir()) // nor would it add its intent to the history
+				s.prefix = ""
+				must(t, s.Remove(t.Context(), "out/"))
+				_, err := runJob(t.Context(), client, c.canceled, data.List("new").To("s3://bucket/out"))
+				must(t, err)
+			} else {
+				must(t, lateExports[c.later](t.Context(), client))
+			}
 			want := exported(f)
 			delayed.deliver()
 			if diff := cmp.Diff(want, exported(f)); diff != "" {
@@ -148,12 +176,23 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 	}
 }
 
+func TestExport_WithoutRowsWarnsOfALateRequest(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	delayed := newDelayer(neverAnswer)
+	behind(t, delayed.intercept)
+	cancelWhileHeld(t, client, lateByDay, "old", delayed)
+	_, err := runJob(t.Context(), client, copiedDay, data.List("").To("s3://bucket/out").Replacing("2").AllowEmpty())
+	must(t, err)
+	if log := takeLog(); !strings.Contains(log, lateNotice) {
+		t.Errorf("there is no notice:\n%s", log)
+	}
+}
+
 func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
 	takeLog := divertLog(t)
 	client := startLateCluster(t)
-	for name, workflow := range map[string]*sdk.Workflow[data.Route[string], []data.File]{
-		"job": lateFlat, "job by day": lateByDay, "process": lateFlat,
-	} {
+	for name, workflow := range map[string]textExport{"job": lateFlat, "job by day": lateByDay, "process": lateFlat} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(data.AddressVariable, t.TempDir())
 			delayed := newDelayer(neverAnswer)
@@ -163,11 +202,12 @@ func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
 				}
 				return delayed.intercept(f, w, r)
 			})
-			canceled := cancelWhileHeld(t, client, workflow, delayed)
+			canceled := cancelWhileHeld(t, client, workflow, "old", delayed)
 			for range 2 { // the request can damage the second export too
 				must(t, lateExports[name](t.Context(), client))
-				if log := takeLog(); !strings.Contains(log, "job "+canceled+" was writing here") {
-					t.Errorf("the log does not name job %s:\n%s", canceled, log)
+				log := takeLog()
+				if !strings.Contains(log, "job "+canceled+" was writing") || !strings.Contains(log, "allow s3:List") {
+					t.Errorf("the log does not name job %s and the permission:\n%s", canceled, log)
 				}
 				wantOnlyOutput(t, f)
 			}
@@ -179,15 +219,27 @@ func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
 	takeLog := divertLog(t)
 	client := startLateCluster(t)
 	for name, export := range lateExports {
-		for status, isAnswer := range map[int]bool{http.StatusGatewayTimeout: false, http.StatusInternalServerError: true} {
-			t.Run(fmt.Sprint(name, "/", status), func(t *testing.T) {
+		for _, isAnswer := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", isAnswer), func(t *testing.T) {
 				t.Setenv(data.AddressVariable, t.TempDir())
-				delayed := newDelayer(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+				delayed := newDelayer(func(w http.ResponseWriter, _ *http.Request) {
+					if isAnswer {
+						refuse(w, http.StatusServiceUnavailable, "SlowDown")
+					} else {
+						http.Error(w, "upstream connect error", http.StatusServiceUnavailable)
+					}
+				})
 				_, f := behind(t, delayed.intercept)
 				for i, want := range []bool{false, !isAnswer} {
 					must(t, export(t.Context(), client))
-					if log := takeLog(); strings.Contains(log, lateNotice) != want {
+					log := takeLog()
+					if strings.Contains(log, lateNotice) != want {
 						t.Errorf("export %d: want a notice: %v\n%s", i+1, want, log)
+					}
+					// The next process may have another data store.
+					wantOwn := name == "process" && i == 0 && !isAnswer
+					if strings.Contains(log, "a request got no answer") != wantOwn {
+						t.Errorf("export %d: want a warning of its own request: %v\n%s", i+1, wantOwn, log)
 					}
 					wantOnlyOutput(t, f)
 				}

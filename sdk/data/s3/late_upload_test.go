@@ -73,7 +73,7 @@ func startLateCluster(t *testing.T) *sdk.Client {
 	cluster, err := sdktest.Start()
 	must(t, err)
 	t.Cleanup(func() { cluster.Close() })
-	cluster.StartWorker(sdk.WorkerConfig{}, lateRows, lateFlat, lateByDay, copiedFlat, copiedByDay)
+	cluster.StartWorker(sdk.WorkerConfig{}, lateRows, lateFlat, lateByDay, copiedFlat, copiedByDay, copiedDay)
 	cluster.ConfigureClients(func(config *sdk.ClientConfig) { config.Logger = slog.Default() })
 	return cluster.NewClient("submitter")
 }

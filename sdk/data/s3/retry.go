@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -176,12 +177,16 @@ func (s *store) send(
 }
 
 // isUnanswered reports whether a request may have left this machine without an answer from the store.
-// A gateway that gives up on the store does not stop it either.
+// The error of a gateway is no such answer, because the gateway may have passed the request on.
 func isUnanswered(failed *requestError) bool {
 	if network, ok := errors.AsType[*net.OpError](failed.err); ok && network.Op == "dial" {
 		return false
 	}
-	return failed.status == 0 || failed.status == http.StatusBadGateway || failed.status == http.StatusGatewayTimeout
+	if failed.status < http.StatusInternalServerError {
+		return failed.status == 0
+	}
+	// For a response without an S3 document, the code is the text of the status.
+	return !strings.HasPrefix(failed.code, "SlowDown") && failed.code != "InternalError"
 }
 
 // do makes a request until it succeeds or gives up; see retries. The SDK's own retries would not

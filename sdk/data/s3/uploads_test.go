@@ -31,7 +31,6 @@ func checkWithdrawal(t *testing.T, s *store) {
 	writers := []data.Writer{openUpload(t, s, names[0]), openUpload(t, s, names[1])}
 	uploads, err := s.Uploads(t.Context())
 	must(t, err)
-	uploads = slices.DeleteFunc(uploads, func(u blobs.Upload) bool { return !slices.Contains(append(names, "a"), u.Name) })
 	if len(uploads) != len(names) {
 		t.Fatalf("the uploads are %v, want %q", uploads, names)
 	}
@@ -62,5 +61,25 @@ func TestStore_AWithdrawnUploadCannotBeCommitted(t *testing.T) {
 			})
 			checkWithdrawal(t, s)
 		})
+	}
+}
+
+func checkEmptyUpload(t *testing.T, s *store) {
+	w, err := s.Create(t.Context(), "empty")
+	must(t, err)
+	must(t, w.(blobs.Uploader).Upload())
+	must(t, w.Commit(true))
+	if content, err := get(t, s, "empty", ""); err != nil || len(content) > 0 {
+		t.Errorf("read %q, %v", content, err)
+	}
+}
+
+func TestStore_WritesAnEmptyFileIfTheServerRejectsAnEmptyPart(t *testing.T) {
+	s, f := behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+		return r.URL.Query().Has("partNumber") && refuse(w, http.StatusBadRequest, "EntityTooSmall")
+	})
+	checkEmptyUpload(t, s)
+	if len(f.uploads) > 0 {
+		t.Error("the upload is still open")
 	}
 }

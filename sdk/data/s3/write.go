@@ -135,13 +135,15 @@ func (w *writer) sendPart() error {
 
 // Upload sends the rest of the content as the last part, so that Commit is one small request.
 func (w *writer) Upload() error {
-	if w.err != nil || len(w.buf) == 0 {
+	if w.err != nil || len(w.buf) == 0 && w.upload != nil {
 		return w.err
 	}
 	w.err = w.sendPart()
-	// The server may allow no multipart uploads, and Commit can do without one.
-	if failed, ok := errors.AsType[*requestError](w.err); ok && !failed.temporary && w.upload == nil {
-		w.err = nil
+	// The server may allow no multipart uploads or no empty part, and Commit can do without them.
+	failed, ok := errors.AsType[*requestError](w.err)
+	if ok && !failed.temporary && (w.upload == nil || len(w.buf) == 0) {
+		w.Abort()
+		*w = writer{ctx: w.ctx, store: w.store, key: w.key, buf: w.buf}
 	}
 	return w.err
 }

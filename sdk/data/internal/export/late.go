@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
@@ -51,15 +50,23 @@ func (d *Destination) TrackRequests(ctx context.Context, scope claim.Scope) (_ c
 	}
 }
 
-// keepIntent adds an intent to the history, if the export can write that.
+// keepIntent adds an intent to the history, for the next export. If that one may not find it there,
+// this export warns of its own request.
 func (d Destination) keepIntent(ctx context.Context, intent claim.Intent) error {
-	history, ok := d.history()
-	if !ok || intent.IsExpired() {
+	if intent.IsExpired() {
 		return nil
 	}
-	err := history.AddIntent(ctx, intent)
-	// A program that only calls Write may have the data store on a read-only disk.
-	if errors.Is(err, fs.ErrPermission) || !d.Claim.Owner.IsJob() {
+	err := fs.ErrPermission
+	if history, ok := d.history(); ok {
+		err = history.AddIntent(ctx, intent)
+	}
+	// The data store of a process may be its own, or on a read-only disk.
+	isJob := d.Claim.Owner.IsJob()
+	if intent.Export == d.Claim.Owner.ID && (err != nil || !isJob) {
+		const text = "a request got no answer, and may still arrive: do not export other rows here before %s"
+		notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
+	}
+	if errors.Is(err, fs.ErrPermission) || !isJob {
 		return nil
 	}
 	return err
@@ -78,31 +85,44 @@ func (d Destination) keptIntents(ctx context.Context) ([]claim.Intent, error) {
 	return intents, err
 }
 
-// SettleLateRequests deals with the requests that interrupted attempts may have left on their way to
-// a scope. The export must have written all its parts.
-func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope) error {
+// findIntents returns all intents in the destination, and the threats to a scope: those of them and
+// of the history that overlap it.
+func (d Destination) findIntents(ctx context.Context, scope claim.Scope) (left, threats []claim.Intent, _ error) {
 	if !d.isBucket() {
-		return nil
+		return nil, nil, nil
 	}
 	left, err := d.Claim.Intents(ctx, scope)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	kept, err := d.keptIntents(ctx)
+	isElsewhere := func(intent claim.Intent) bool { return !intent.Scope.Overlaps(scope) }
+	return left, slices.DeleteFunc(slices.Concat(left, kept), isElsewhere), err
+}
+
+// NoticeLateRequests reports the notice of SettleLateRequests, and changes nothing.
+func (d Destination) NoticeLateRequests(ctx context.Context, scope claim.Scope) error {
+	_, threats, err := d.findIntents(ctx, scope)
+	d.noticeThreats(ctx, threats)
+	return err
+}
+
+// SettleLateRequests deals with the requests that interrupted attempts may have left on their way to
+// a scope. The export must have written all its parts.
+func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope, copySlow bool) error {
+	left, threats, err := d.findIntents(ctx, scope)
 	if err != nil {
 		return err
 	}
-	isElsewhere := func(intent claim.Intent) bool { return !intent.Scope.Overlaps(scope) }
-	threats := slices.DeleteFunc(slices.Concat(left, kept), isElsewhere)
-	if len(threats) > 0 {
-		if err := d.withdrawUploads(ctx, scope); err != nil {
+	d.noticeThreats(ctx, threats)
+	if d.shouldWithdraw(threats, copySlow) {
+		if err := d.withdrawUploads(ctx, scope, len(threats) > 0); err != nil {
 			return err
 		}
-		d.noticeIntents(ctx, threats)
 	}
 	// A complete destination has only its output. An intent elsewhere may be of a running export.
 	return store.Concurrently(len(left), func(i int) error {
-		if isElsewhere(left[i]) && !left[i].IsExpired() {
+		if !left[i].Scope.Overlaps(scope) && !left[i].IsExpired() {
 			return nil
 		}
 		if err := d.keepIntent(ctx, left[i]); err != nil {
@@ -112,17 +132,25 @@ func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope) 
 	})
 }
 
+// shouldWithdraw reports whether the export looks for open uploads. With CopySlow a job always does,
+// because the user may have deleted the intents. An export without a turn must not abort the uploads
+// of a concurrent Write of the same table.
+func (d Destination) shouldWithdraw(threats []claim.Intent, copySlow bool) bool {
+	if d.Turn != "" {
+		return len(threats) > 0 || copySlow
+	}
+	isOfProcess := func(intent claim.Intent) bool { return intent.Job == "" }
+	return len(threats) > 0 && !slices.ContainsFunc(threats, isOfProcess)
+}
+
 // withdrawUploads aborts the open uploads of the parts in a scope. An attempt opens its upload before
 // it checks its turn, so not even a frozen one can complete an upload afterward.
-func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope) error {
+func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, isThreatened bool) error {
 	bucket, ok := d.Store.(store.Withdrawer)
-	if !ok || d.Turn == "" { // without a turn, they may be those of a concurrent Write
+	if !ok {
 		return nil
 	}
-	uploads, err := bucket.Uploads(ctx)
-	if err != nil {
-		return skipWithdrawal(ctx, err)
-	}
+	uploads, failure := bucket.Uploads(ctx)
 	// If this attempt was suspended before the listing, the uploads may be those of a later export.
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
@@ -131,27 +159,22 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope) err
 		dir, extension := SplitPart(upload.Name)
 		return !isInScope(dir, scope) || !d.Layout.Replaces(extension)
 	})
-	err = store.Concurrently(len(uploads), func(i int) error { return bucket.Withdraw(ctx, uploads[i]) })
-	if err != nil {
-		return skipWithdrawal(ctx, err)
+	if failure == nil {
+		failure = store.Concurrently(len(uploads), func(i int) error { return bucket.Withdraw(ctx, uploads[i]) })
 	}
-	return nil
-}
-
-// skipWithdrawal lets the export continue. A policy for release 0.7 need not allow those requests.
-func skipWithdrawal(ctx context.Context, cause error) error {
-	if ctx.Err() == nil {
-		sdk.Log(ctx).Warn("the uploads of interrupted attempts stay open: "+
-			"workers need permission to list and abort multipart uploads", "error", cause.Error())
+	// The export continues, because a policy for release 0.7 need not allow those requests.
+	if failure != nil && isThreatened && ctx.Err() == nil {
+		notice.In(ctx).At("output").Add("the uploads of interrupted tasks could not be aborted: "+
+			"allow s3:ListBucketMultipartUploads and s3:AbortMultipartUpload", 0)
 	}
 	return context.Cause(ctx)
 }
 
-// noticeIntents reports the other export whose requests can arrive last. The requests of this export's
-// own attempts do it no harm, because they have the same rows.
-func (d Destination) noticeIntents(ctx context.Context, intents []claim.Intent) {
+// noticeThreats reports the other export whose requests can arrive last. A late request of this export
+// cannot make its rows wrong: at worst it removes _SUCCESS or places a marker, and readers then fail.
+func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) {
 	var last claim.Intent
-	for _, intent := range intents {
+	for _, intent := range threats {
 		if intent.Export != d.Claim.Owner.ID && intent.Written.After(last.Written) {
 			last = intent
 		}
@@ -165,8 +188,10 @@ func (d Destination) noticeIntents(ctx context.Context, intents []claim.Intent) 
 	}
 	const text = "%s was writing here at %s, and a late request of it may still change these files: " +
 		"export again after %s, or to a new destination"
-	safe := last.Expiry().Add(time.Minute) // rounds up
-	notice.In(ctx).At("output").Add(fmt.Sprintf(text, sender, clock(last.Written), clock(safe)), 0)
+	notice.In(ctx).At("output").Add(fmt.Sprintf(text, sender, clock(last.Written), safeTime(last)), 0)
 }
+
+// safeTime returns the expiry of an intent, rounded up to a minute.
+func safeTime(intent claim.Intent) string { return clock(intent.Expiry().Add(time.Minute)) }
 
 func clock(t time.Time) string { return t.UTC().Format("15:04 MST") }
