@@ -158,7 +158,7 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 			cancelWhileHeld(t, client, c.canceled, c.text, delayed)
 			<-stopped
 			if c.emptied {
-				t.Setenv(data.AddressVariable, t.TempDir()) // nor would it add its intent to the history
+				t.Setenv(data.AddressVariable, t.TempDir()) // without the copy of the intent
 				s.prefix = ""
 				must(t, s.Remove(t.Context(), "out/"))
 				_, err := runJob(t.Context(), client, c.canceled, data.List("new").To("s3://bucket/out"))
@@ -174,6 +174,24 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 			wantOnlyOutput(t, f)
 		})
 	}
+}
+
+func TestExport_WarnsAlsoIfTheDestinationWasEmptied(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	delayed := newDelayer(neverAnswer)
+	s, _ := behind(t, delayed.intercept)
+	// This job stands for a killed one: it neither gets an answer nor notices that.
+	job, err := lateFlat.Submit(t.Context(), client, data.List("old").To("s3://bucket/out"))
+	must(t, err)
+	<-delayed.held
+	s.prefix = ""
+	must(t, s.Remove(t.Context(), "out/"))
+	must(t, lateExports["job"](t.Context(), client))
+	if log := takeLog(); !strings.Contains(log, lateNotice) {
+		t.Errorf("there is no notice:\n%s", log)
+	}
+	must(t, client.Cancel(t.Context(), job.ID(), "the test is over"))
 }
 
 func TestExport_WithoutRowsWarnsOfALateRequest(t *testing.T) {

@@ -30,7 +30,7 @@ const (
 // as input, and Release deletes it.
 const intentPrefix = storefiles.TempPrefix + filePrefix
 
-var intentName = regexp.MustCompile(`^` + regexp.QuoteMeta(intentPrefix) + `(\d{12})-\d+$`)
+var intentFile = regexp.MustCompile(`^` + regexp.QuoteMeta(intentPrefix) + `(\d{12})-\d+$`)
 
 // Intent is a file in a bucket, which says that an attempt of an export is changing files there. The
 // attempt deletes it once all its requests have been answered. So an intent that remains shows that
@@ -52,19 +52,22 @@ func (i Intent) IsExpired() bool { return time.Now().After(i.Expiry()) }
 // Sender keeps the intent of one attempt. It is safe for concurrent use.
 type Sender struct {
 	destination store.Store
+	history     *History // has a copy of the intent, unless it is nil
 	announced   atomic.Bool
 	unanswered  atomic.Bool
 
 	mu     sync.Mutex
 	intent Intent
+	copies []string // names in the history, one for each day
 }
 
 // NewSender returns the Sender for an attempt that changes a scope. The attempt must make its
-// requests with the returned context.
-func (c Claim) NewSender(ctx context.Context, scope Scope) (context.Context, *Sender) {
+// requests with the returned context. history may be nil.
+func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (context.Context, *Sender) {
 	name := fmt.Sprintf("%s%s-%d", intentPrefix, c.Owner.ID, rand.Uint32())
 	s := &Sender{
 		destination: c.Destination,
+		history:     history,
 		intent:      Intent{Name: name, Export: c.Owner.ID, Job: c.Owner.Job, Scope: scope},
 	}
 	return store.OnUnanswered(ctx, func() {
@@ -88,8 +91,21 @@ func (s *Sender) Announce(ctx context.Context) error {
 	if err := writeJSON(ctx, s.destination, s.intent.Name, s.intent, true); err != nil {
 		return err
 	}
+	s.addCopy(ctx)
 	s.announced.Store(true)
 	return nil
+}
+
+// addCopy keeps the intent for a user who empties the destination after a crash. Workers need no
+// permission for that, so an error only leaves the intent without a copy.
+func (s *Sender) addCopy(ctx context.Context) {
+	if s.history == nil {
+		return
+	}
+	name := s.history.intentName(s.intent)
+	if writeJSON(ctx, s.history.store, name, s.intent, false) == nil && !slices.Contains(s.copies, name) {
+		s.copies = append(s.copies, name)
+	}
 }
 
 // Close deletes the intent, or returns it if a request has got no answer.
@@ -99,8 +115,12 @@ func (s *Sender) Close(ctx context.Context) (_ Intent, unanswered bool) {
 	if s.unanswered.Load() {
 		return s.intent, true
 	}
+	// A file that remains only causes a notice.
 	if !s.intent.Written.IsZero() {
-		_ = s.destination.Remove(ctx, s.intent.Name) // if it remains, it only causes a notice
+		_ = s.destination.Remove(ctx, s.intent.Name)
+	}
+	for _, name := range s.copies {
+		_ = s.history.store.Remove(ctx, name)
 	}
 	return Intent{}, false
 }
@@ -112,7 +132,7 @@ func (c Claim) Intents(ctx context.Context, own Scope) (intents []Intent, _ erro
 		if err != nil {
 			return nil, err
 		}
-		match := intentName.FindStringSubmatch(file.Name)
+		match := intentFile.FindStringSubmatch(file.Name)
 		if match == nil {
 			continue
 		}
@@ -141,20 +161,23 @@ func readIntents(ctx context.Context, from store.Store, intents []Intent) error 
 	})
 }
 
-// intentsPrefix differs from prefix, so that every export can list the intents, which are rare,
-// without the other records.
+// intentsPrefix differs from prefix, so that every export can list the few intents without the
+// other records.
 func (h History) intentsPrefix(written time.Time) string {
 	h.folder += "/" + intentPrefix
 	return h.prefix(written)
 }
 
-// AddIntent keeps an intent, which must not stay in a complete destination.
-func (h History) AddIntent(ctx context.Context, intent Intent) error {
-	name := fmt.Sprintf("%s%016x", h.intentsPrefix(intent.Written), xxhash.Sum64String(intent.Name))
-	return writeJSON(ctx, h.store, name, intent, true)
+func (h History) intentName(intent Intent) string {
+	return fmt.Sprintf("%s%016x", h.intentsPrefix(intent.Written), xxhash.Sum64String(intent.Name))
 }
 
-// Intents returns the intents from AddIntent that have not expired.
+// AddIntent keeps an intent, which must not stay in a complete destination.
+func (h History) AddIntent(ctx context.Context, intent Intent) error {
+	return writeJSON(ctx, h.store, h.intentName(intent), intent, true)
+}
+
+// Intents returns the intents in the history that have not expired.
 func (h History) Intents(ctx context.Context) (intents []Intent, _ error) {
 	now := time.Now()
 	prefixes := slices.Compact([]string{h.intentsPrefix(now.Add(-LateWindow)), h.intentsPrefix(now)})

@@ -38,20 +38,22 @@ func (d *Destination) TrackRequests(ctx context.Context, scope claim.Scope) (_ c
 	if !d.isBucket() {
 		return ctx, func() {}
 	}
-	ctx, d.sender = d.Claim.NewSender(ctx, scope)
+	var copies *claim.History
+	if history, ok := d.history(); ok {
+		copies = &history
+	}
+	ctx, d.sender = d.Claim.NewSender(ctx, scope, copies)
 	return ctx, func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(store.WithoutRecheck(ctx)), closeTimeout)
 		defer cancel()
-		// The history must have it too: the last step has released the claim with its intents by now,
-		// and after a cancellation the user may empty the destination.
 		if intent, unanswered := d.sender.Close(ctx); unanswered {
 			_ = d.keepIntent(ctx, intent)
 		}
 	}
 }
 
-// keepIntent adds an intent to the history, for the next export. If that one may not find it there,
-// this export warns of its own request.
+// keepIntent makes sure that the history has an intent, which will not stay in the destination. If
+// the next export may not find it there, this export warns of its own request.
 func (d Destination) keepIntent(ctx context.Context, intent claim.Intent) error {
 	if intent.IsExpired() {
 		return nil
@@ -133,8 +135,8 @@ func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope, 
 }
 
 // shouldWithdraw reports whether the export looks for open uploads. With CopySlow a job always does,
-// because the user may have deleted the intents. An export without a turn must not abort the uploads
-// of a concurrent Write of the same table.
+// so that it needs no intent to be safe. An export without a turn must not abort the uploads of a
+// concurrent Write of the same table.
 func (d Destination) shouldWithdraw(threats []claim.Intent, copySlow bool) bool {
 	if d.Turn != "" {
 		return len(threats) > 0 || copySlow
