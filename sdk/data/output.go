@@ -59,7 +59,7 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 		}
 	}()
 	if o.directories != nil {
-		return o.writeAllDirectories(ctx, in)
+		return o.writeAllDirectories(ctx, d, in)
 	}
 	staging, err := o.prepare(ctx, in)
 	if err != nil {
@@ -79,12 +79,26 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 	if err != nil {
 		return nil, err
 	}
+	ctx, untrack, err := o.trackProcess(ctx, d, o.layout.Beside(""))
+	defer untrack()
+	if err != nil {
+		return nil, err
+	}
 	files, err := inParallel(ctx, parts, o.write)
 	if err != nil {
 		return nil, err
 	}
 	settings := []dividedPartition{{partition: parts[0]}}
 	return o.end(ctx, endInput[partFile]{Written: files, Folder: in.Folder, Parts: settings})
+}
+
+// trackProcess gives an export without a job one intent for all its parts. It writes the intent at
+// once, so that a concurrent export leaves its uploads alone. done must be called also after an error.
+func (o *output) trackProcess(ctx context.Context, d export.Destination, scope claim.Scope,
+) (_ context.Context, done func(), _ error) {
+	ctx, done = d.TrackRequests(ctx, scope)
+	o.sender = d.Sender
+	return ctx, done, o.sender.Announce(ctx)
 }
 
 // inParallel calls write for each part. After an error it still returns the results so far.
@@ -201,6 +215,7 @@ type output struct {
 	stated       bool            // each job states the directory that it replaces
 	copySlow     bool            // the declaration has sdk.CopySlow
 	process      *claim.Owner    // set if the export is not a job
+	sender       *claim.Sender   // shared by all steps of a process; see trackProcess
 }
 
 func newOutput[K comparable, V any](layout Layout) *output {
@@ -274,7 +289,7 @@ func (o *output) open(ctx context.Context, folder, turn string) (export.Destinat
 		own.Owner = claim.OfTask(ctx)
 	}
 	return export.Destination{
-		Store: store, Folder: folder, Layout: o.layout, Claim: own, Turn: turn, Stated: o.stated,
+		Store: store, Folder: folder, Layout: o.layout, Claim: own, Turn: turn, Stated: o.stated, Sender: o.sender,
 	}, err
 }
 

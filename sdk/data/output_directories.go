@@ -59,7 +59,8 @@ func (o *output) addDirectorySteps(name string, table sdk.Ref[Stored], folder sd
 }
 
 // writeAllDirectories runs the steps of addDirectorySteps in this process.
-func (o *output) writeAllDirectories(ctx context.Context, in exportInput) (files []File, err error) {
+func (o *output) writeAllDirectories(ctx context.Context, d export.Destination, in exportInput,
+) (files []File, err error) {
 	parts, err := o.prepareDirectories(ctx, in)
 	if err != nil {
 		return nil, err
@@ -69,6 +70,12 @@ func (o *output) writeAllDirectories(ctx context.Context, in exportInput) (files
 	}
 	end := endInput[[]export.WrittenFile]{Folder: in.Folder}
 	if end.Parts, err = o.beginDirectories(ctx, in); err != nil {
+		return nil, err
+	}
+	surveyed := export.Names(slices.Concat(in.Surveyed...))
+	ctx, untrack, err := o.trackProcess(ctx, d, o.layout.Beside(surveyed...))
+	defer untrack()
+	if err != nil {
 		return nil, err
 	}
 	if end.Written, err = inParallel(ctx, end.Parts, o.writeDirectories); err == nil {

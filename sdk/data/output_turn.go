@@ -168,14 +168,14 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 type publisher func(export.Destination) ([]export.WrittenFile, error)
 
 // complete publishes the files, and deletes the other parts in the scope.
-func complete(ctx context.Context, d export.Destination, p partition, scope claim.Scope, publish publisher) error {
+func complete(ctx context.Context, d export.Destination, tables string, scope claim.Scope, publish publisher) error {
 	defer d.KeepTurn(ctx)()
 	files, err := publish(d)
 	if err != nil {
 		return err
 	}
 	// An upload that is completed before this shows in the listing.
-	if err := d.SettleLateRequests(ctx, scope, p.CopySlow); err != nil {
+	if err := d.SettleLateRequests(ctx, scope); err != nil {
 		return err
 	}
 	found, err := d.Contents(ctx, scope)
@@ -185,7 +185,7 @@ func complete(ctx context.Context, d export.Destination, p partition, scope clai
 	if err := d.Complete(ctx, found, files); err != nil || !d.Claim.Owner.IsJob() {
 		return err
 	}
-	history, err := historyOf(d, p.Store)
+	history, err := historyOf(d, tables)
 	if err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
-	if err := complete(d.DuringTurn(ctx), d, p, scope, publish); err != nil {
+	if err := complete(d.DuringTurn(ctx), d, p.Store, scope, publish); err != nil {
 		return err
 	}
 	if isJob {

@@ -132,14 +132,14 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 	for name, c := range map[string]struct {
 		canceled textExport
 		text     string
-		later    string // a key of lateExports, or else the same workflow runs again
+		later    string // a key of lateExports
 		emptied  bool
 	}{
 		"flat":                {canceled: copiedFlat, text: "old", later: "job"},
 		"by day":              {canceled: copiedByDay, text: "old", later: "job by day"},
 		"empty part":          {canceled: copiedFlat, later: "job"},
 		"before a process":    {canceled: copiedFlat, text: "old", later: "process"},
-		"emptied destination": {canceled: copiedFlat, text: "old", emptied: true},
+		"emptied destination": {canceled: copiedFlat, text: "old", later: "job", emptied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(data.AddressVariable, t.TempDir())
@@ -158,14 +158,10 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 			cancelWhileHeld(t, client, c.canceled, c.text, delayed)
 			<-stopped
 			if c.emptied {
-				t.Setenv(data.AddressVariable, t.TempDir()) // without the copy of the intent
 				s.prefix = ""
 				must(t, s.Remove(t.Context(), "out/"))
-				_, err := runJob(t.Context(), client, c.canceled, data.List("new").To("s3://bucket/out"))
-				must(t, err)
-			} else {
-				must(t, lateExports[c.later](t.Context(), client))
 			}
+			must(t, lateExports[c.later](t.Context(), client))
 			want := exported(f)
 			delayed.deliver()
 			if diff := cmp.Diff(want, exported(f)); diff != "" {
@@ -248,14 +244,14 @@ func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
 					}
 				})
 				_, f := behind(t, delayed.intercept)
-				for i, want := range []bool{false, !isAnswer} {
+				isJob := name != "process" // which keeps no copy of its intent, and warns by itself
+				for i, want := range []bool{false, !isAnswer && isJob} {
 					must(t, export(t.Context(), client))
 					log := takeLog()
 					if strings.Contains(log, lateNotice) != want {
 						t.Errorf("export %d: want a notice: %v\n%s", i+1, want, log)
 					}
-					// The next process may have another data store.
-					wantOwn := name == "process" && i == 0 && !isAnswer
+					wantOwn := !isJob && i == 0 && !isAnswer
 					if strings.Contains(log, "a request got no answer") != wantOwn {
 						t.Errorf("export %d: want a warning of its own request: %v\n%s", i+1, wantOwn, log)
 					}
@@ -273,15 +269,20 @@ func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
 	for name, c := range map[string]struct {
 		dir                string
 		age                time.Duration
+		unreadable         bool
 		noticed, staysOpen bool
 	}{
 		"recent":            {dir: "day=1/", age: 29 * time.Minute, noticed: true},
+		"unreadable":        {dir: "day=1/", unreadable: true, noticed: true},
 		"expired":           {dir: "day=1/", age: 31 * time.Minute},
 		"another directory": {dir: "day=3/", staysOpen: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(data.AddressVariable, t.TempDir())
-			s, f := behind(t, func(*fake, http.ResponseWriter, *http.Request) bool { return false })
+			s, f := behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+				isRead := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, intent)
+				return c.unreadable && isRead && refuse(w, http.StatusForbidden, "AccessDenied")
+			})
 			s.prefix = "out/"
 			const format = `{"export":"000000000007","scope":{"format":"txt","dirs":[%q]},"written":%q}`
 			must(t, put(t, s, intent, fmt.Appendf(nil, format, c.dir, time.Now().Add(-c.age).Format(time.RFC3339))))
@@ -304,6 +305,23 @@ func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
 			if len(open) != len(foreign)+1 || open[part] != c.staysOpen || hasIntent != c.staysOpen {
 				t.Errorf("the open uploads are %v; the intent remains: %v", open, hasIntent)
 			}
+		})
+	}
+}
+
+func TestExport_ContinuesIfItMayNotWriteAnIntent(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		t.Run(name, func(t *testing.T) {
+			_, f := behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+				return strings.Contains(r.URL.Path, "/.new-.export-") && refuse(w, http.StatusForbidden, "AccessDenied")
+			})
+			must(t, export(t.Context(), client))
+			if log := takeLog(); !strings.Contains(log, "allow writing and deleting .new-.export-*") {
+				t.Errorf("there is no notice:\n%s", log)
+			}
+			wantOnlyOutput(t, f)
 		})
 	}
 }

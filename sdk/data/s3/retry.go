@@ -32,6 +32,7 @@ type requestError struct {
 	status    int // 0 without an error response
 	code      string
 	region    string // of the bucket, if the response names it
+	requestID string // which S3 adds to its responses, and a gateway does not
 	denied    bool
 	temporary bool
 	// needsAction is set if somebody has to fix the cause: this machine's credentials or clock, or a
@@ -79,6 +80,7 @@ func classify(err error) *requestError {
 		return e
 	}
 	e.status, e.region = response.HTTPStatusCode(), response.Response.Header.Get("X-Amz-Bucket-Region")
+	e.requestID = response.Response.Header.Get("X-Amz-Request-Id")
 	text := http.StatusText(e.status)
 	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		e.code = api.ErrorCode()
@@ -185,8 +187,8 @@ func isUnanswered(failed *requestError) bool {
 	if failed.status < http.StatusInternalServerError {
 		return failed.status == 0
 	}
-	// For a response without an S3 document, the code is the text of the status.
-	return !strings.HasPrefix(failed.code, "SlowDown") && failed.code != "InternalError"
+	// Not every compatible server sends an ID.
+	return failed.requestID == "" && !strings.HasPrefix(failed.code, "SlowDown") && failed.code != "InternalError"
 }
 
 // do makes a request until it succeeds or gives up; see retries. The SDK's own retries would not

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -24,7 +25,11 @@ func (s *store) Uploads(ctx context.Context) ([]blobs.Upload, error) {
 		return uploads, err
 	}
 	// MinIO takes a prefix for a whole key, but lists all uploads if there is no prefix.
-	return s.listUploads(ctx, "")
+	uploads, err = s.listUploads(ctx, "")
+	if errors.Is(err, fs.ErrPermission) { // a policy may allow only the prefix
+		return nil, nil
+	}
+	return uploads, err
 }
 
 // listUploads asks for the uploads with a prefix, and returns those of them that are in the store.

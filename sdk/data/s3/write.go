@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/fanfold/fanfold/sdk/data"
+	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 const (
@@ -97,6 +98,11 @@ func (w *writer) do(request func(*s3.Client, option) error) error {
 	return w.store.do(w.ctx, "write", w.key, request)
 }
 
+// prepare is do for a request that publishes nothing, and so does no harm if it arrives late.
+func (w *writer) prepare(request func(*s3.Client, option) error) error {
+	return w.store.do(blobs.OnUnanswered(w.ctx, func() {}), "write", w.key, request)
+}
+
 func (w *writer) begin(c *s3.Client, options option) error {
 	w.token = rand.Text()
 	out, err := c.CreateMultipartUpload(w.ctx, &s3.CreateMultipartUploadInput{
@@ -113,12 +119,12 @@ func (w *writer) begin(c *s3.Client, options option) error {
 
 func (w *writer) sendPart() error {
 	if w.upload == nil {
-		if err := w.do(w.begin); err != nil {
+		if err := w.prepare(w.begin); err != nil {
 			return err
 		}
 	}
 	number, sum := aws.Int32(int32(len(w.parts)+1)), w.checksum()
-	return w.do(func(c *s3.Client, options option) error {
+	return w.prepare(func(c *s3.Client, options option) error {
 		out, err := c.UploadPart(w.ctx, &s3.UploadPartInput{
 			Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload, PartNumber: number,
 			Body: bytes.NewReader(w.buf), ContentMD5: sum,

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
@@ -44,8 +47,8 @@ type Destination struct {
 	Tables string
 	// Race is set in a task that may have a second attempt at the same time.
 	Race *Race
-
-	sender *claim.Sender // see TrackRequests
+	// Sender is nil until TrackRequests is called, and for a directory.
+	Sender *claim.Sender
 }
 
 // Stages reports whether files can be renamed, so that the old ones stay until all new ones are
@@ -67,6 +70,13 @@ func (d Destination) CheckTurn(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	return d.Claim.Check(ctx, d.Turn)
+}
+
+// checkTurnBeside calls CheckTurn and other concurrently, which saves a round trip to a bucket.
+func (d Destination) checkTurnBeside(ctx context.Context, other func() error) error {
+	var beside errgroup.Group
+	beside.Go(other)
+	return cmp.Or(d.CheckTurn(ctx), beside.Wait())
 }
 
 // DuringTurn returns a context whose delayed changes are dropped once the export has lost its turn.
@@ -96,16 +106,13 @@ func (d Destination) Change(ctx context.Context, name string, change func() erro
 	if err := d.WinRace(ctx); err != nil {
 		return err
 	}
-	if err := d.sender.Announce(ctx); err != nil {
+	if err := d.checkTurnBeside(ctx, func() error { return d.Sender.Announce(ctx) }); err != nil {
 		return err
 	}
-	if err := d.CheckTurn(ctx); err != nil {
+	if err := d.Sender.Send(change); err != nil {
 		return err
 	}
-	if err := change(); err != nil {
-		return err
-	}
-	ctx, cancel := withGrace(store.WithoutRecheck(ctx)) // the repair is for a task that has ended
+	ctx, cancel := withGrace(store.WithoutRecheck(ctx), repairGrace) // the repair is for a task that has ended
 	defer cancel()
 	err := d.CheckTurn(ctx)
 	if marker := MarkerOf(name); marker != "" && errors.Is(err, claim.ErrLost) && !d.isOwnSuccess(ctx) {
@@ -118,10 +125,10 @@ func (d Destination) Change(ctx context.Context, name string, change func() erro
 // short by the cancellation that ends a turn, but neither wait for minutes for a store that is down.
 const repairGrace = 20 * time.Second
 
-// withGrace returns a context that ends repairGrace after ctx.
-func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+// withGrace returns a context that ends some time after ctx.
+func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	extended, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(repairGrace, cancel) })
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
 	return extended, func() {
 		stop()
 		cancel()
@@ -162,18 +169,7 @@ func (d Destination) Mark(ctx context.Context, names ...string) error {
 	if len(markers) == 0 {
 		return nil
 	}
-	// An attempt that has lost its lease must not mark an export that is complete by now.
-	if err := d.CheckTurn(ctx); err != nil {
-		return err
-	}
-	err := store.Concurrently(len(markers), func(i int) error {
-		// Some stores limit how often one object can be written.
-		if found, err := store.HasFile(ctx, d.Store, markers[i]); found || err != nil {
-			return err
-		}
-		return store.WriteFile(ctx, d.Store, markers[i], nil, true)
-	})
-	if err != nil {
+	if err := d.placeMarkers(ctx, markers); err != nil {
 		return err
 	}
 	if err := d.Claim.AwaitFinishing(ctx); err != nil {
@@ -183,6 +179,28 @@ func (d Destination) Mark(ctx context.Context, names ...string) error {
 		return err
 	}
 	return d.remove(ctx, []string{SuccessMarker}, []string{""})
+}
+
+// placeMarkers writes only the missing markers, because some stores limit how often one object can
+// be written.
+func (d Destination) placeMarkers(ctx context.Context, markers []string) error {
+	exists := make([]bool, len(markers))
+	// An attempt that has lost its lease must not mark an export that is complete by now.
+	err := d.checkTurnBeside(ctx, func() error {
+		return store.Concurrently(len(markers), func(i int) (err error) {
+			exists[i], err = store.HasFile(ctx, d.Store, markers[i])
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return store.Concurrently(len(markers), func(i int) error {
+		if exists[i] {
+			return nil
+		}
+		return store.WriteFile(ctx, d.Store, markers[i], nil, true)
+	})
 }
 
 // Complete verifies that all files are as they were written, and deletes those that an earlier table

@@ -21,14 +21,17 @@ import (
 // causes only a notice.
 func (d Destination) Succeed(ctx context.Context, hasDirectories bool) error {
 	isComplete := func(ctx context.Context) (bool, error) { return d.isComplete(ctx, hasDirectories) }
-	if err := d.sender.Announce(ctx); err != nil {
+	if err := d.Sender.Announce(ctx); err != nil {
 		return err
 	}
 	return d.Claim.Finish(ctx, func() error {
 		if complete, err := isComplete(ctx); !complete {
 			return err
 		}
-		if err := store.WriteFile(store.WithRecheck(ctx, isComplete), d.Store, SuccessMarker, nil, true); err != nil {
+		err := d.Sender.Send(func() error {
+			return store.WriteFile(store.WithRecheck(ctx, isComplete), d.Store, SuccessMarker, nil, true)
+		})
+		if err != nil {
 			return err
 		}
 		// Without the record, a late attempt marks the output as damaged, which is safe.
