@@ -34,7 +34,7 @@ const parallelWrites = 4
 // The files replace the directory's existing partition files of this layout, and _SUCCESS appears
 // last. A [Source] gets the old rows, the new rows or an error, never a mixture. A local directory
 // keeps its old files until all new ones are written. In a bucket, a late request of an interrupted
-// export can still change the files; Write logs a warning if there may be such a request.
+// export can still change the files; Write logs a warning if it finds that one was interrupted.
 //
 // Write is idempotent, but concurrent writes of different tables need different directories: only
 // export jobs take turns. The files belong to the caller and outlive the job.

@@ -116,13 +116,22 @@ func wantOnlyOutput(t *testing.T, f *fake) {
 	}
 }
 
+func awaitClosed(t *testing.T, c chan struct{}) {
+	t.Helper()
+	select {
+	case <-c:
+	case <-time.After(2 * time.Minute):
+		t.Fatal("the export has not made the expected request")
+	}
+}
+
 type textExport = *sdk.Workflow[data.Route[string], []data.File]
 
 // cancelWhileHeld exports a text, and cancels the job once its request is kept back.
 func cancelWhileHeld(t *testing.T, c *sdk.Client, w textExport, text string, d *delayer) (job string) {
 	submitted, err := w.Submit(t.Context(), c, data.List(text).To("s3://bucket/out"))
 	must(t, err)
-	<-d.held
+	awaitClosed(t, d.held)
 	must(t, c.Cancel(t.Context(), submitted.ID(), "wrong input"))
 	return submitted.ID()
 }
@@ -156,7 +165,7 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 				return dropped || delayed.intercept(f, w, r)
 			})
 			cancelWhileHeld(t, client, c.canceled, c.text, delayed)
-			<-stopped
+			awaitClosed(t, stopped)
 			if c.emptied {
 				s.prefix = ""
 				must(t, s.Remove(t.Context(), "out/"))
@@ -180,7 +189,7 @@ func TestExport_WarnsAlsoIfTheDestinationWasEmptied(t *testing.T) {
 	// This job stands for a killed one: it neither gets an answer nor notices that.
 	job, err := lateFlat.Submit(t.Context(), client, data.List("old").To("s3://bucket/out"))
 	must(t, err)
-	<-delayed.held
+	awaitClosed(t, delayed.held)
 	s.prefix = ""
 	must(t, s.Remove(t.Context(), "out/"))
 	must(t, lateExports["job"](t.Context(), client))
@@ -220,7 +229,7 @@ func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
 			for range 2 { // the request can damage the second export too
 				must(t, lateExports[name](t.Context(), client))
 				log := takeLog()
-				if !strings.Contains(log, "job "+canceled+" was writing") || !strings.Contains(log, "allow s3:List") {
+				if !strings.Contains(log, "job "+canceled+" was writing") || !strings.Contains(log, "allows s3:List") {
 					t.Errorf("the log does not name job %s and the permission:\n%s", canceled, log)
 				}
 				wantOnlyOutput(t, f)
@@ -272,7 +281,7 @@ func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
 		unreadable         bool
 		noticed, staysOpen bool
 	}{
-		"recent":            {dir: "day=1/", age: 29 * time.Minute, noticed: true},
+		"recent":            {dir: "day=1/", age: 25 * time.Minute, noticed: true},
 		"unreadable":        {dir: "day=1/", unreadable: true, noticed: true},
 		"expired":           {dir: "day=1/", age: 31 * time.Minute},
 		"another directory": {dir: "day=3/", staysOpen: true},
@@ -323,5 +332,51 @@ func TestExport_ContinuesIfItMayNotWriteAnIntent(t *testing.T) {
 			}
 			wantOnlyOutput(t, f)
 		})
+	}
+}
+
+func TestExport_SucceedsIfItMayNotDeleteAnIntent(t *testing.T) {
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		t.Run(name, func(t *testing.T) {
+			behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+				isRemoval := r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/.new-.export-")
+				return isRemoval && refuse(w, http.StatusForbidden, "AccessDenied")
+			})
+			must(t, export(t.Context(), client))
+		})
+	}
+}
+
+func TestExport_ChecksItsTurnAfterItHasWrittenItsIntent(t *testing.T) {
+	client := startLateCluster(t)
+	_, f := behind(t, func(f *fake, _ http.ResponseWriter, r *http.Request) bool {
+		if r.Method == http.MethodPut && strings.Contains(r.URL.Path, "/.new-.export-") {
+			time.Sleep(50 * time.Millisecond) // a concurrent check would pass meanwhile
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			maps.DeleteFunc(f.objects, func(key string, _ []byte) bool { return strings.HasPrefix(key, "out/.export-") })
+		}
+		return false
+	})
+	err := lateExports["job"](t.Context(), client)
+	if _, written := exported(f)["part-00000.txt"]; written || err == nil {
+		t.Errorf("the part was written without a turn: %v; the error is %v", written, err)
+	}
+}
+
+func TestExport_KeepsAnIntentForOtherDirectories(t *testing.T) {
+	takeLog := divertLog(t)
+	client := startLateCluster(t)
+	s, _ := behind(t, func(*fake, http.ResponseWriter, *http.Request) bool { return false })
+	s.prefix = "out/"
+	const format = `{"export":"000000000007","scope":{"format":"txt","dirs":["day=1/","day=2/"]},"written":%q}`
+	must(t, put(t, s, ".new-.export-000000000007-1", fmt.Appendf(nil, format, time.Now().Format(time.RFC3339))))
+	for _, day := range []string{"1", "2"} {
+		_, err := runJob(t.Context(), client, copiedDay, data.List("").To("s3://bucket/out").Replacing(day))
+		must(t, err)
+		if log := takeLog(); !strings.Contains(log, lateNotice) {
+			t.Errorf("there is no notice for day %s:\n%s", day, log)
+		}
 	}
 }

@@ -197,13 +197,14 @@ func (c Claim) IsPublishing(ctx context.Context, scope Scope) (bool, error) {
 	return publisher != nil, err
 }
 
-// Release removes the claim, and what killed attempts have left of it.
+// Release removes the claim, what killed attempts have left of it, and the export's intents.
 func (c Claim) Release(ctx context.Context) error {
 	for file, err := range c.Destination.List(ctx, storefiles.TempPrefix+filePrefix+c.Owner.ID) {
-		if err == nil {
-			err = c.Destination.Remove(ctx, file.Name)
-		}
 		if err != nil {
+			return err
+		}
+		// A policy for release 0.7 need not allow deleting an intent.
+		if err := c.Destination.Remove(ctx, file.Name); err != nil && !errors.Is(err, fs.ErrPermission) {
 			return err
 		}
 	}

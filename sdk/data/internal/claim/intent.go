@@ -57,7 +57,7 @@ func (c Claim) Intents(ctx context.Context, assumed Scope) (intents []Intent, _ 
 }
 
 // readIntents replaces listed intents with the contents of their files, and drops those that are gone
-// by now. An intent that may not be read stays as it was listed.
+// by now. An intent that may not be read stays as it was listed, if its name has told its export.
 func readIntents(ctx context.Context, from store.Store, intents []Intent) ([]Intent, error) {
 	err := store.Concurrently(len(intents), func(i int) error {
 		read := Intent{Name: intents[i].Name}

@@ -24,6 +24,12 @@ func (s Scope) Overlaps(other Scope) bool {
 	return slices.ContainsFunc(other.Dirs, s.Contains) || slices.ContainsFunc(s.Dirs, other.Contains)
 }
 
+// Covers reports whether the scope has all parts of another.
+func (s Scope) Covers(other Scope) bool {
+	isOutside := func(dir string) bool { return !s.Contains(dir) }
+	return s.Format == other.Format && (s.Recursive || !other.Recursive) && !slices.ContainsFunc(other.Dirs, isOutside)
+}
+
 // Contains reports whether the scope has a directory.
 func (s Scope) Contains(dir string) bool {
 	if s.Recursive {

@@ -29,7 +29,10 @@ type Sender struct {
 
 	mu     sync.Mutex
 	intent Intent
-	copies []string // names in the history, one for each day
+	// A write that has failed may still have created its file, so begun and copies include those.
+	begun   bool
+	copies  []string // names in the history, one for each day
+	hasCopy bool
 }
 
 // NewSender returns the Sender for changes to a scope, which must be made with the returned context.
@@ -44,7 +47,7 @@ func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (co
 		intent:      Intent{Name: name, Export: c.Owner.ID, Job: c.Owner.Job, Scope: scope},
 	}
 	return store.OnUnanswered(ctx, func() {
-		if s.sending.Load() > 0 { // other requests, such as heartbeats, change no rows
+		if s.sending.Load() > 0 { // between changes there are only requests such as heartbeats
 			s.unanswered.Store(true)
 		}
 	}), s
@@ -63,6 +66,7 @@ func (s *Sender) Announce(ctx context.Context) error {
 	if time.Since(s.intent.Written) < intentRefresh {
 		return nil
 	}
+	s.begun = true
 	fresh := s.intent
 	fresh.Written = time.Now()
 	var copying sync.WaitGroup
@@ -85,9 +89,10 @@ func (s *Sender) addCopy(ctx context.Context, intent Intent) {
 		return
 	}
 	name := s.history.intentName(intent)
-	if writeJSON(ctx, s.history.store, name, intent, false) == nil && !slices.Contains(s.copies, name) {
+	if !slices.Contains(s.copies, name) {
 		s.copies = append(s.copies, name)
 	}
+	s.hasCopy = writeJSON(ctx, s.history.store, name, intent, false) == nil
 }
 
 // Send calls change, and notes whether one of its requests got no answer.
@@ -105,14 +110,14 @@ func (s *Sender) Close(ctx context.Context) (_ Intent, needsWarning bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unanswered.Load() {
-		return s.intent, len(s.copies) == 0
+		return s.intent, !s.hasCopy
 	}
 	// A file that remains only causes a notice.
 	var removing sync.WaitGroup
 	for _, name := range s.copies {
 		removing.Go(func() { _ = s.history.store.Remove(ctx, name) })
 	}
-	if !s.intent.Written.IsZero() {
+	if s.begun {
 		_ = s.destination.Remove(ctx, s.name)
 	}
 	removing.Wait()

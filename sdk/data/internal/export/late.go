@@ -61,9 +61,14 @@ func (d Destination) closeSender(ctx context.Context) {
 	ctx, cancel = context.WithTimeout(ctx, optionalTimeout)
 	defer cancel()
 	if intent, needsWarning := d.Sender.Close(ctx); needsWarning {
-		const text = "a request got no answer, and may still arrive: do not export other rows here before %s"
-		notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
+		noticeOwn(ctx, intent)
 	}
+}
+
+// noticeOwn is for an intent of this export that the next export will not find.
+func noticeOwn(ctx context.Context, intent claim.Intent) {
+	const text = "a request got no answer, and may still arrive: do not export other rows here before %s"
+	notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
 }
 
 // copiedIntents returns the intents in the history, if the export can read that.
@@ -72,14 +77,19 @@ func (d Destination) copiedIntents(ctx context.Context) []claim.Intent {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, optionalTimeout)
+	optional, cancel := context.WithTimeout(ctx, optionalTimeout)
 	defer cancel()
-	intents, _ := history.Intents(ctx)
+	intents, err := history.Intents(optional)
+	if err != nil && !errors.Is(err, fs.ErrPermission) && ctx.Err() == nil {
+		notice.In(ctx).At("output").Add("exports/ in the data store could not be read, "+
+			"so a late request of an earlier export would go unnoticed", 0)
+	}
 	return intents
 }
 
 // findIntents returns the intents that other attempts have left in the destination, and the threats
-// to a scope: those of them and of the history that overlap it.
+// to a scope: those of them and of the history that overlap it. It reports a notice for an intent of
+// this export that has no copy.
 func (d Destination) findIntents(ctx context.Context, scope claim.Scope) (left, threats []claim.Intent, _ error) {
 	if !d.isBucket() {
 		return nil, nil, nil
@@ -94,6 +104,15 @@ func (d Destination) findIntents(ctx context.Context, scope claim.Scope) (left, 
 		return nil, nil, err
 	}
 	left = slices.DeleteFunc(left, d.Sender.Owns)
+	for _, intent := range left {
+		// An intent that could not be read has the time of its listing, so the times may differ.
+		isCopy := func(c claim.Intent) bool {
+			return c.Export == intent.Export && c.Written.Sub(intent.Written) > -time.Minute
+		}
+		if intent.Export == d.Claim.Owner.ID && !intent.IsExpired() && !slices.ContainsFunc(copied, isCopy) {
+			noticeOwn(ctx, intent)
+		}
+	}
 	isElsewhere := func(intent claim.Intent) bool { return !intent.Scope.Overlaps(scope) }
 	return left, slices.DeleteFunc(slices.Concat(left, copied), isElsewhere), nil
 }
@@ -116,9 +135,10 @@ func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope) 
 	if err := d.withdrawUploads(ctx, scope, threats); err != nil {
 		return err
 	}
-	// A complete destination has only its output. An intent elsewhere may be of a running export.
+	// A complete destination has only its output. But the exports of other directories still need
+	// the intents for those.
 	return store.Concurrently(len(left), func(i int) error {
-		if !left[i].Scope.Overlaps(scope) && !left[i].IsExpired() {
+		if !scope.Covers(left[i].Scope) && !left[i].IsExpired() {
 			return nil
 		}
 		if err := d.Store.Remove(ctx, left[i].Name); !errors.Is(err, fs.ErrPermission) {
@@ -153,7 +173,7 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, thr
 	isRecent := func(intent claim.Intent) bool { return !intent.IsExpired() }
 	if cmp.Or(listErr, abortErr) != nil && ctx.Err() == nil && slices.ContainsFunc(threats, isRecent) {
 		notice.In(ctx).At("output").Add("the uploads of interrupted tasks could not be aborted: "+
-			"allow s3:ListBucketMultipartUploads and s3:AbortMultipartUpload", 0)
+			"check that the policy allows s3:ListBucketMultipartUploads and s3:AbortMultipartUpload", 0)
 	}
 	return context.Cause(ctx)
 }

@@ -72,13 +72,6 @@ func (d Destination) CheckTurn(ctx context.Context) error {
 	return d.Claim.Check(ctx, d.Turn)
 }
 
-// checkTurnBeside calls CheckTurn and other concurrently, which saves a round trip to a bucket.
-func (d Destination) checkTurnBeside(ctx context.Context, other func() error) error {
-	var beside errgroup.Group
-	beside.Go(other)
-	return cmp.Or(d.CheckTurn(ctx), beside.Wait())
-}
-
 // DuringTurn returns a context whose delayed changes are dropped once the export has lost its turn.
 func (d Destination) DuringTurn(ctx context.Context) context.Context {
 	return store.WithRecheck(ctx, func(ctx context.Context) (bool, error) {
@@ -106,7 +99,11 @@ func (d Destination) Change(ctx context.Context, name string, change func() erro
 	if err := d.WinRace(ctx); err != nil {
 		return err
 	}
-	if err := d.checkTurnBeside(ctx, func() error { return d.Sender.Announce(ctx) }); err != nil {
+	// An export that takes the turn after this check must find the intent.
+	if err := d.Sender.Announce(ctx); err != nil {
+		return err
+	}
+	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
 	if err := d.Sender.Send(change); err != nil {
@@ -185,14 +182,19 @@ func (d Destination) Mark(ctx context.Context, names ...string) error {
 // be written.
 func (d Destination) placeMarkers(ctx context.Context, markers []string) error {
 	exists := make([]bool, len(markers))
-	// An attempt that has lost its lease must not mark an export that is complete by now.
-	err := d.checkTurnBeside(ctx, func() error {
+	// These requests run together, because each is a round trip in every task. Change then finds the
+	// intent written.
+	var requests errgroup.Group
+	requests.Go(func() error { return d.Sender.Announce(ctx) })
+	requests.Go(func() error {
 		return store.Concurrently(len(markers), func(i int) (err error) {
 			exists[i], err = store.HasFile(ctx, d.Store, markers[i])
 			return err
 		})
 	})
-	if err != nil {
+	// An attempt that has lost its lease must not mark an export that is complete by now.
+	lost := d.CheckTurn(ctx)
+	if err := cmp.Or(lost, requests.Wait()); err != nil {
 		return err
 	}
 	return store.Concurrently(len(markers), func(i int) error {
