@@ -280,7 +280,7 @@ func (p *partition) table() *Stored {
 	return &Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered, KeyType: p.KeyType, ValueType: p.ValueType}
 }
 
-func (o *output) open(ctx context.Context, folder, turn string) (export.Destination, error) {
+func (o *output) open(ctx context.Context, folder, tables, turn string) (export.Destination, error) {
 	store, err := Open(folder)
 	own := claim.Claim{Destination: store, SkipDenied: !o.stated}
 	if o.process != nil {
@@ -289,7 +289,8 @@ func (o *output) open(ctx context.Context, folder, turn string) (export.Destinat
 		own.Owner = claim.OfTask(ctx)
 	}
 	return export.Destination{
-		Store: store, Folder: folder, Layout: o.layout, Claim: own, Turn: turn, Stated: o.stated, Sender: o.sender,
+		Store: store, Folder: folder, Layout: o.layout, Claim: own, Turn: turn, Stated: o.stated,
+		Tables: tables, Sender: o.sender,
 	}, err
 }
 
@@ -298,7 +299,7 @@ func (o *output) validate(ctx context.Context, in exportInput) (export.Destinati
 	if in.Folder == "" {
 		return export.Destination{}, sdk.Permanent(errors.New("no folder was given for the output"))
 	}
-	d, err := o.open(ctx, in.Folder, "")
+	d, err := o.open(ctx, in.Folder, in.Table.Store, "")
 	if err == nil && (in.Table.ValueType != codec.LineType || export.Compressors[o.layout] == nil) {
 		err = o.layout.Check()
 	}
@@ -376,7 +377,7 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.takeTurn(ctx, d, in.Table.Store, o.layout.Beside("")); err != nil {
+	if err := o.takeTurn(ctx, d, o.layout.Beside("")); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)
 	}
 	if err := supersede(ctx, d, in); err != nil {
@@ -414,7 +415,7 @@ func (o *output) write(ctx context.Context, p partition) (partFile, error) {
 		if err := d.WinRace(ctx); err != nil {
 			return partFile{}, err
 		}
-		if err := o.takeTurn(ctx, d, p.Store, o.layout.Beside("")); err != nil {
+		if err := o.takeTurn(ctx, d, o.layout.Beside("")); err != nil {
 			return partFile{}, err
 		}
 		if err := noticeRetryWithoutTurn(ctx, d); err != nil {

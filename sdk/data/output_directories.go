@@ -196,7 +196,7 @@ func (o *output) beginSurveyed(ctx context.Context, d export.Destination, in exp
 	if err != nil {
 		return nil, err
 	}
-	if err := o.takeTurn(ctx, d, in.Table.Store, scope); err != nil {
+	if err := o.takeTurn(ctx, d, scope); err != nil {
 		return nil, err
 	}
 	old, err := d.Contents(ctx, scope)
@@ -215,7 +215,7 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		if err := d.WinRace(ctx); err != nil {
 			return nil, err
 		}
-		if err := o.takeTurnAt(ctx, d, p.Store, nil); err != nil {
+		if err := o.takeTurnAt(ctx, d, nil); err != nil {
 			return nil, err
 		}
 		if err := noticeRetryWithoutTurn(ctx, d); err != nil {
@@ -251,7 +251,7 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 		return nil, err
 	}
 	if takesTurn {
-		if err := o.takeTurnAt(ctx, d, p.Store, sorter.Directories); err != nil {
+		if err := o.takeTurnAt(ctx, d, sorter.Directories); err != nil {
 			return nil, err
 		}
 	}

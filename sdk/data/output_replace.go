@@ -94,7 +94,7 @@ func (o *output) beginReplacing(ctx context.Context, d export.Destination, in ex
 		if err := in.Table.checkOutput(ctx, d, o.layout.Beside(old.Parts...).Dirs...); err != nil {
 			return err
 		}
-		return o.admit(ctx, d, in.Table.Store, scope)
+		return o.admit(ctx, d, scope)
 	})
 	if err != nil {
 		return err
@@ -105,7 +105,6 @@ func (o *output) beginReplacing(ctx context.Context, d export.Destination, in ex
 	}
 	if in.Table.Rows == 0 { // the last step has no file that could carry a notice
 		d.NoticeForeign(ctx, old)
-		d.Tables = in.Table.Store
 		if err := d.NoticeLateRequests(ctx, scope); err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ func forSurvey(parts []dividedPartition) []dividedPartition {
 
 // survey checks a partition's rows, and returns the names of its files.
 func (o *output) survey(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
-	d, err := o.open(ctx, p.Folder, "")
+	d, err := o.open(ctx, p.Folder, p.Store, "")
 	if err != nil {
 		return nil, err
 	}

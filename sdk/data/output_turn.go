@@ -13,15 +13,15 @@ import (
 // An export takes its turn just before its first change that a reader could see, and keeps it until
 // its last step. Package claim has the protocol.
 
-// takeTurn returns a snooze until it is the export's turn. tables is the address of the data store.
-func (o *output) takeTurn(ctx context.Context, d export.Destination, tables string, scope claim.Scope) error {
-	return d.Claim.Take(ctx, scope, func() error { return o.admit(ctx, d, tables, scope) })
+// takeTurn returns a snooze until it is the export's turn.
+func (o *output) takeTurn(ctx context.Context, d export.Destination, scope claim.Scope) error {
+	return d.Claim.Take(ctx, scope, func() error { return o.admit(ctx, d, scope) })
 }
 
 // takeTurnAt is takeTurn for a task that knows only some of the export's directories.
-func (o *output) takeTurnAt(ctx context.Context, d export.Destination, tables string, dirs []string) error {
+func (o *output) takeTurnAt(ctx context.Context, d export.Destination, dirs []string) error {
 	part := o.layout.Beside(dirs...)
-	return d.Claim.TakePart(ctx, part, func() error { return o.admit(ctx, d, tables, part) })
+	return d.Claim.TakePart(ctx, part, func() error { return o.admit(ctx, d, part) })
 }
 
 // turnOf returns the value of partition.Turn for an export that has taken its turn.
@@ -48,12 +48,12 @@ func (o *output) retriedJob(jobs claim.Lineage) *apiv1.KnownJob {
 }
 
 // admit adds a job's export to the destination's history, unless it is an outdated retry.
-func (o *output) admit(ctx context.Context, d export.Destination, tables string, scope claim.Scope) error {
+func (o *output) admit(ctx context.Context, d export.Destination, scope claim.Scope) error {
 	jobs, err := d.Claim.Owner.Lineage(ctx)
 	if err != nil || len(jobs) == 0 {
 		return err
 	}
-	history, err := historyOf(d, tables)
+	history, err := historyOf(d)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,8 @@ func (o *output) admit(ctx context.Context, d export.Destination, tables string,
 	return nil
 }
 
-func historyOf(d export.Destination, tables string) (_ claim.History, err error) {
+func historyOf(d export.Destination) (_ claim.History, err error) {
+	tables := d.Tables
 	if tables == "" { // the last step of a graph of release 0.6 is not told
 		if tables, err = Address(); err != nil {
 			return claim.History{}, err
@@ -82,8 +83,7 @@ func historyOf(d export.Destination, tables string) (_ claim.History, err error)
 // resume opens the destination for a step after "begin". In a fork from such a step, the turn is the
 // original job's, so the fork has none; see lacksTurn. ReplacedRows rejects such a fork instead.
 func (o *output) resume(ctx context.Context, p partition) (export.Destination, error) {
-	d, err := o.open(ctx, p.Folder, p.Turn)
-	d.Tables = p.Store
+	d, err := o.open(ctx, p.Folder, p.Store, p.Turn)
 	if err == nil {
 		err = checkProbe(ctx, d, p.Probe)
 	}
@@ -168,7 +168,7 @@ func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written
 type publisher func(export.Destination) ([]export.WrittenFile, error)
 
 // complete publishes the files, and deletes the other parts in the scope.
-func complete(ctx context.Context, d export.Destination, tables string, scope claim.Scope, publish publisher) error {
+func complete(ctx context.Context, d export.Destination, scope claim.Scope, publish publisher) error {
 	defer d.KeepTurn(ctx)()
 	files, err := publish(d)
 	if err != nil {
@@ -185,7 +185,7 @@ func complete(ctx context.Context, d export.Destination, tables string, scope cl
 	if err := d.Complete(ctx, found, files); err != nil || !d.Claim.Owner.IsJob() {
 		return err
 	}
-	history, err := historyOf(d, tables)
+	history, err := historyOf(d)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 		}
 	}
 	if d.Turn == "" {
-		if err := o.takeTurn(ctx, d, p.Store, scope); err != nil {
+		if err := o.takeTurn(ctx, d, scope); err != nil {
 			return err
 		}
 		d.Turn = turnOf(d)
@@ -223,7 +223,7 @@ func (o *output) conclude(ctx context.Context, p partition, scope claim.Scope, p
 	if err := d.CheckTurn(ctx); err != nil {
 		return err
 	}
-	if err := complete(d.DuringTurn(ctx), d, p.Store, scope, publish); err != nil {
+	if err := complete(d.DuringTurn(ctx), d, scope, publish); err != nil {
 		return err
 	}
 	if isJob {
