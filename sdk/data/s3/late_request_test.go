@@ -5,12 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -37,25 +34,6 @@ var (
 )
 
 const lateNotice = "a late request of it may still change these files"
-
-// divertLog is captureLog for a test whose workers log while it reads. take empties the log.
-func divertLog(t *testing.T) (take func() string) {
-	path := filepath.Join(t.TempDir(), "log")
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	must(t, err)
-	previous := slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(file, nil)))
-	t.Cleanup(func() {
-		slog.SetDefault(previous)
-		_ = file.Close()
-	})
-	return func() string {
-		text, err := os.ReadFile(path)
-		must(t, err)
-		must(t, file.Truncate(0))
-		return string(text)
-	}
-}
 
 // delayer keeps back the first request that would publish a part, as a slow proxy does. It lets
 // those for day=1/ pass, so that the part is not the first of its task.
@@ -182,7 +160,7 @@ func TestExport_WithdrawsTheUploadOfACanceledExport(t *testing.T) {
 }
 
 func TestExport_WarnsAlsoIfTheDestinationWasEmptied(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	delayed := newDelayer(neverAnswer)
 	s, _ := behind(t, delayed.intercept)
@@ -200,7 +178,7 @@ func TestExport_WarnsAlsoIfTheDestinationWasEmptied(t *testing.T) {
 }
 
 func TestExport_WithoutRowsWarnsOfALateRequest(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	delayed := newDelayer(neverAnswer)
 	behind(t, delayed.intercept)
@@ -213,7 +191,7 @@ func TestExport_WithoutRowsWarnsOfALateRequest(t *testing.T) {
 }
 
 func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	for name, workflow := range map[string]textExport{"job": lateFlat, "job by day": lateByDay, "process": lateFlat} {
 		t.Run(name, func(t *testing.T) {
@@ -239,7 +217,7 @@ func TestExport_WarnsOfTheRequestOfACanceledExport(t *testing.T) {
 }
 
 func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	for name, export := range lateExports {
 		for _, isAnswer := range []bool{false, true} {
@@ -272,7 +250,7 @@ func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
 }
 
 func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	const intent = ".new-.export-000000000007-1"
 	for name, c := range map[string]struct {
@@ -319,7 +297,7 @@ func TestExport_JudgesTheIntentOfAKilledProcess(t *testing.T) {
 }
 
 func TestExport_ContinuesIfItMayNotWriteAnIntent(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	for name, export := range lateExports {
 		t.Run(name, func(t *testing.T) {
@@ -366,7 +344,7 @@ func TestExport_ChecksItsTurnAfterItHasWrittenItsIntent(t *testing.T) {
 }
 
 func TestExport_KeepsAnIntentForOtherDirectories(t *testing.T) {
-	takeLog := divertLog(t)
+	takeLog := captureLog(t)
 	client := startLateCluster(t)
 	s, _ := behind(t, func(*fake, http.ResponseWriter, *http.Request) bool { return false })
 	s.prefix = "out/"

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,8 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -141,16 +142,28 @@ func ask(ctx context.Context, s *store, admit func() bool) error {
 	})
 }
 
-// captureLog collects what is logged outside tasks.
-func captureLog(t *testing.T) *bytes.Buffer {
-	logged, before := new(bytes.Buffer), slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(logged, nil)))
-	t.Cleanup(func() { slog.SetDefault(before) })
-	return logged
+// captureLog collects what is logged outside tasks, in a file, because workers may log while the
+// test reads. take empties the log.
+func captureLog(t *testing.T) (take func() string) {
+	path := filepath.Join(t.TempDir(), "log")
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	must(t, err)
+	previous := slog.Default()
+	slog.SetDefault(slog.New(slog.NewTextHandler(file, nil)))
+	t.Cleanup(func() {
+		slog.SetDefault(previous)
+		_ = file.Close()
+	})
+	return func() string {
+		text, err := os.ReadFile(path)
+		must(t, err)
+		must(t, file.Truncate(0))
+		return string(text)
+	}
 }
 
 func TestWait_EndsAfterFiveMinutesOrWithItsContext(t *testing.T) {
-	logged := captureLog(t)
+	takeLog := captureLog(t)
 	synctest.Test(t, func(t *testing.T) {
 		never := func() bool { return false }
 		began := time.Now()
@@ -158,7 +171,7 @@ func TestWait_EndsAfterFiveMinutesOrWithItsContext(t *testing.T) {
 		if waited := time.Since(began); err == nil || waited < 5*time.Minute || waited > 5*time.Minute+10*time.Second {
 			t.Errorf("gave up after %v: %v", waited, err)
 		}
-		if lines := strings.Count(logged.String(), datamarker.StoreWait); lines < 5 || lines > 11 {
+		if lines := strings.Count(takeLog(), datamarker.StoreWait); lines < 5 || lines > 11 {
 			t.Errorf("the wait has %d lines in the log", lines)
 		}
 
@@ -274,7 +287,7 @@ func TestGate_UsesTheRateOfAStoreWithFewRejectedRequests(t *testing.T) {
 }
 
 func TestGate_StaysOpenIfRejectionsDoNotDependOnTheLoad(t *testing.T) {
-	logged := captureLog(t)
+	takeLog := captureLog(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := simulated()
 		must(t, blobs.Concurrently(5000, func(int) error {
@@ -282,7 +295,7 @@ func TestGate_StaysOpenIfRejectionsDoNotDependOnTheLoad(t *testing.T) {
 		}))
 		time.Sleep(maxHold)
 		if s.traffic.gate.isNarrow() {
-			t.Errorf("the limit is lowered by %v; the log has %s", s.traffic.gate.lowered, logged)
+			t.Errorf("the limit is lowered by %v; the log has %s", s.traffic.gate.lowered, takeLog())
 		}
 	})
 }
