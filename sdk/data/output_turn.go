@@ -120,7 +120,10 @@ func (o *output) withdrawSuccess(ctx context.Context, d export.Destination) erro
 	if jobs, err := d.Claim.Owner.Lineage(ctx); err != nil || o.retriedJob(jobs) != nil {
 		return err
 	}
-	return d.Store.Remove(ctx, export.SuccessMarker)
+	if o.directories == nil {
+		return d.WithdrawSuccess(ctx, o.layout.Beside(""))
+	}
+	return d.WithdrawSuccess(ctx, o.layout.Below("")) // the rows have not told their directories yet
 }
 
 // endInput is the input of an export's last step. For release 0.6 it is an sdk.Pair.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -356,5 +357,47 @@ func TestExport_KeepsAnIntentForOtherDirectories(t *testing.T) {
 		if log := takeLog(); !strings.Contains(log, lateNotice) {
 			t.Errorf("there is no notice for day %s:\n%s", day, log)
 		}
+	}
+}
+
+func TestExport_WarnsOfItsOwnLateMarkerOrRemovalOfSuccess(t *testing.T) {
+	takeLog := captureLog(t)
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		for method, file := range map[string]string{http.MethodDelete: "/_SUCCESS", http.MethodPut: ".txt-00"} {
+			t.Run(name+"/"+method, func(t *testing.T) {
+				t.Setenv(data.AddressVariable, t.TempDir())
+				var replacing atomic.Bool
+				_, f := behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+					if r.Method != method || !strings.HasSuffix(r.URL.Path, file) {
+						return false
+					}
+					return replacing.Swap(false) && refuse(w, http.StatusGatewayTimeout, "GatewayTimeout")
+				})
+				for _, want := range []bool{false, true} {
+					replacing.Store(want)
+					must(t, export(t.Context(), client))
+					if log := takeLog(); strings.Contains(log, "may remove _SUCCESS or place a marker") != want {
+						t.Errorf("want a notice: %v\n%s", want, log)
+					}
+					wantOnlyOutput(t, f)
+				}
+			})
+		}
+	}
+}
+
+func TestExport_SendsNoRemovalOfSuccessToANewDestination(t *testing.T) {
+	client := startLateCluster(t)
+	for name, export := range lateExports {
+		t.Run(name, func(t *testing.T) {
+			behind(t, func(_ *fake, _ http.ResponseWriter, r *http.Request) bool {
+				if r.Method == http.MethodDelete && strings.HasSuffix(r.URL.Path, "/_SUCCESS") {
+					t.Error("the export has sent a deletion that could arrive after its _SUCCESS")
+				}
+				return false
+			})
+			must(t, export(t.Context(), client))
+		})
 	}
 }

@@ -35,6 +35,9 @@ type Intent struct {
 	Job     string    `json:"job,omitempty"`
 	Scope   Scope     `json:"scope"`
 	Written time.Time `json:"written"`
+	// Marks is set if the attempt has placed a marker or removed _SUCCESS. Unlike a late part, that
+	// also harms its own export.
+	Marks bool `json:"marks,omitempty"`
 }
 
 // Expiry returns when the intent's requests can no longer arrive.

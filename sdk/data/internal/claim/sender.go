@@ -57,17 +57,23 @@ func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (co
 func (s *Sender) Owns(intent Intent) bool { return s != nil && intent.Name == s.name }
 
 // Announce writes the intent unless it is recent. It must be called before each Send.
-func (s *Sender) Announce(ctx context.Context) error {
+func (s *Sender) Announce(ctx context.Context) error { return s.announce(ctx, false) }
+
+// AnnounceMarks is Announce for a request that places a marker or removes _SUCCESS.
+func (s *Sender) AnnounceMarks(ctx context.Context) error { return s.announce(ctx, true) }
+
+func (s *Sender) announce(ctx context.Context, marks bool) error {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.intent.Written) < intentRefresh {
+	fresh := s.intent
+	fresh.Marks = fresh.Marks || marks
+	if fresh.Marks == s.intent.Marks && time.Since(s.intent.Written) < intentRefresh {
 		return nil
 	}
 	s.begun = true
-	fresh := s.intent
 	fresh.Written = time.Now()
 	var copying sync.WaitGroup
 	copying.Go(func() { s.addCopy(ctx, fresh) })
@@ -104,8 +110,8 @@ func (s *Sender) Send(change func() error) error {
 	return change()
 }
 
-// Close deletes the intent, unless a request has got no answer. In that case the next export may find
-// only the copy, so Close returns the intent if there is no copy, and the caller must warn the user.
+// Close deletes the intent, or returns it if a request has got no answer. The next export may then
+// find only the copy, so the caller must warn the user if there is none.
 func (s *Sender) Close(ctx context.Context) (_ Intent, needsWarning bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

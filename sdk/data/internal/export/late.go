@@ -39,7 +39,7 @@ func (d Destination) isBucket() bool {
 	return ok
 }
 
-// TrackRequests sets d.Sender, which keeps an intent from the first change of a scope until done is
+// TrackRequests sets d.Sender, which keeps an intent from the first Mark or Change until done is
 // called. The changes must be made with the returned context. It does nothing if d.Sender is set.
 func (d *Destination) TrackRequests(ctx context.Context, scope claim.Scope) (_ context.Context, done func()) {
 	if !d.isBucket() || d.Sender != nil {
@@ -60,8 +60,12 @@ func (d Destination) closeSender(ctx context.Context) {
 	defer cancel()
 	ctx, cancel = context.WithTimeout(ctx, optionalTimeout)
 	defer cancel()
-	if intent, needsWarning := d.Sender.Close(ctx); needsWarning {
+	intent, needsWarning := d.Sender.Close(ctx)
+	if needsWarning {
 		noticeOwn(ctx, intent)
+	}
+	if intent.Marks { // the last step may not find this intent, or may be this attempt
+		noticeMarks(ctx, intent)
 	}
 }
 
@@ -178,14 +182,21 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, thr
 	return context.Cause(ctx)
 }
 
-// noticeThreats reports the other export whose requests can arrive last. A late request of this export
-// cannot make its rows wrong: at worst it removes _SUCCESS or places a marker, and readers then fail.
+// noticeThreats reports the requests that can arrive last. A late request of this export cannot make
+// its rows wrong, but it can make them look incomplete.
 func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) {
-	var last claim.Intent
+	var last, own claim.Intent
 	for _, intent := range threats {
-		if intent.Export != d.Claim.Owner.ID && intent.Written.After(last.Written) {
+		isOwn := intent.Export == d.Claim.Owner.ID
+		if !isOwn && intent.Written.After(last.Written) {
 			last = intent
 		}
+		if isOwn && intent.Marks && intent.Written.After(own.Written) {
+			own = intent
+		}
+	}
+	if !own.IsExpired() {
+		noticeMarks(ctx, own)
 	}
 	if last.IsExpired() {
 		return
@@ -197,6 +208,13 @@ func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) 
 	const text = "%s was writing here at %s, and a late request of it may still change these files: " +
 		"export again after %s, or to a new destination"
 	notice.In(ctx).At("output").Add(fmt.Sprintf(text, sender, formatTime(last.Written), safeTime(last)), 0)
+}
+
+// noticeMarks is for an intent of this export that has Marks.
+func noticeMarks(ctx context.Context, intent claim.Intent) {
+	const text = "a late request of an interrupted task may remove _SUCCESS or place a marker until %s: " +
+		"if readers then find the output incomplete, export again"
+	notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
 }
 
 // safeTime returns the expiry of an intent, rounded up to a minute.
