@@ -93,7 +93,8 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 }
 
 // trackProcess gives an export without a job one intent for all its parts. It writes the intent at
-// once, so that a concurrent export leaves its uploads alone. done must be called also after an error.
+// once, so that a concurrent export leaves its uploads alone. done must be called also after an
+// error.
 func (o *output) trackProcess(ctx context.Context, d export.Destination, scope claim.Scope,
 ) (_ context.Context, done func(), _ error) {
 	ctx, done = d.TrackRequests(ctx, scope)

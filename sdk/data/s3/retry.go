@@ -178,8 +178,9 @@ func (s *store) send(
 	return failed
 }
 
-// isUnanswered reports whether a request may have left this machine without an answer from the store.
-// The error of a gateway is no such answer, because the gateway may have passed the request on.
+// isUnanswered reports whether a request may have left this machine without an answer from the
+// store. The error of a gateway is no such answer, because the gateway may have passed the request
+// on.
 func isUnanswered(failed *requestError) bool {
 	if network, ok := errors.AsType[*net.OpError](failed.err); ok && network.Op == "dial" {
 		return false

@@ -26,9 +26,9 @@ const intentPrefix = storefiles.TempPrefix + filePrefix
 
 var intentFile = regexp.MustCompile(`^` + regexp.QuoteMeta(intentPrefix) + `(\d{12})-\d+$`)
 
-// Intent is a file in a bucket, which says that an attempt of an export is changing files there. The
-// attempt deletes it once all its requests have been answered. So an intent that remains shows that
-// a request may still be on its way.
+// Intent is a file in a bucket, which says that an attempt of an export is changing files there.
+// The attempt deletes it once all its requests have been answered. So an intent that remains shows
+// that a request may still be on its way.
 type Intent struct {
 	Name    string    `json:"-"`
 	Export  string    `json:"export"` // Owner.ID
@@ -59,8 +59,9 @@ func (c Claim) Intents(ctx context.Context, assumed Scope) (intents []Intent, _ 
 	return readIntents(ctx, c.Destination, intents)
 }
 
-// readIntents replaces listed intents with the contents of their files, and drops those that are gone
-// by now. An intent that may not be read stays as it was listed, if its name has told its export.
+// readIntents replaces listed intents with the contents of their files, and drops those that are
+// gone by now. An intent that may not be read stays as it was listed, if its name has told its
+// export.
 func readIntents(ctx context.Context, from store.Store, intents []Intent) ([]Intent, error) {
 	err := store.Concurrently(len(intents), func(i int) error {
 		read := Intent{Name: intents[i].Name}

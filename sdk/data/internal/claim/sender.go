@@ -19,7 +19,8 @@ import (
 const intentRefresh = time.Minute
 
 // Sender keeps the intent of one attempt, or of one export without a job. It is safe for concurrent
-// use. Except for Close, its methods accept a nil Sender, which is for a destination without requests.
+// use. Except for Close, its methods accept a nil Sender, which is for a destination without
+// requests.
 type Sender struct {
 	destination store.Store
 	history     *History
@@ -35,9 +36,9 @@ type Sender struct {
 	hasCopy bool
 }
 
-// NewSender returns the Sender for changes to a scope, which must be made with the returned context.
-// If history is not nil, it gets a copy of the intent. That copy outlasts the export's last step, and
-// a user who empties the destination after a crash.
+// NewSender returns the Sender for changes to a scope, which must be made with the returned
+// context. If history is not nil, it gets a copy of the intent. That copy outlasts the export's
+// last step, and a user who empties the destination after a crash.
 func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (context.Context, *Sender) {
 	name := fmt.Sprintf("%s%s-%d", intentPrefix, c.Owner.ID, rand.Uint32())
 	s := &Sender{

@@ -28,8 +28,8 @@
 //   - The history records which jobs have exported to a destination, so that the retry of an old
 //     job does not replace a later export (retry.go). It is kept with the jobs' tables, and not in
 //     the destination.
-//   - An intent is a hidden file in a bucket, which an attempt keeps while it changes files. One that
-//     remains shows that a request may still arrive (late.go).
+//   - An intent is a hidden file in a bucket, which an attempt keeps while it changes files. One
+//     that remains shows that a request may still arrive (late.go).
 //   - A notice is a warning that a job reports to its user; see package notice.
 //
 // # Example

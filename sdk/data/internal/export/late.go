@@ -17,8 +17,8 @@ import (
 )
 
 // A request can reach a bucket after its sender has died or has given up on it, and by then a later
-// export may have finished. So each attempt keeps a claim.Intent while it changes files, and the last
-// step of an export looks for intents that remain. If it finds any, it withdraws the multipart
+// export may have finished. So each attempt keeps a claim.Intent while it changes files, and the
+// last step of an export looks for intents that remain. If it finds any, it withdraws the multipart
 // uploads. Nothing can withdraw a single request, so it also reports a notice.
 //
 // A complete fix needs file names that no other export uses, but programs rely on part-00000.csv.
@@ -92,8 +92,8 @@ func (d Destination) copiedIntents(ctx context.Context) []claim.Intent {
 }
 
 // findIntents returns the intents that other attempts have left in the destination, and the threats
-// to a scope: those of them and of the history that overlap it. It reports a notice for an intent of
-// this export that has no copy.
+// to a scope: those of them and of the history that overlap it. It reports a notice for an intent
+// of this export that has no copy.
 func (d Destination) findIntents(ctx context.Context, scope claim.Scope) (left, threats []claim.Intent, _ error) {
 	if !d.isBucket() {
 		return nil, nil, nil
@@ -128,8 +128,8 @@ func (d Destination) NoticeLateRequests(ctx context.Context, scope claim.Scope) 
 	return err
 }
 
-// SettleLateRequests deals with the requests that interrupted attempts may have left on their way to
-// a scope. The export must have written all its parts.
+// SettleLateRequests deals with the requests that interrupted attempts may have left on their way
+// to a scope. The export must have written all its parts.
 func (d Destination) SettleLateRequests(ctx context.Context, scope claim.Scope) error {
 	left, threats, err := d.findIntents(ctx, scope)
 	if err != nil {
@@ -182,8 +182,8 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, thr
 	return context.Cause(ctx)
 }
 
-// noticeThreats reports the requests that can arrive last. A late request of this export cannot make
-// its rows wrong, but it can make them look incomplete.
+// noticeThreats reports the requests that can arrive last. A late request of this export cannot
+// make its rows wrong, but it can make them look incomplete.
 func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) {
 	var last, own claim.Intent
 	for _, intent := range threats {

@@ -132,8 +132,8 @@ func withGrace(ctx context.Context, grace time.Duration) (context.Context, conte
 	}
 }
 
-// Commit publishes a file as a Change. With CopySlow the file is uploaded first, so that the Race is
-// won as late as possible, and so that a later export can withdraw the upload.
+// Commit publishes a file as a Change. With CopySlow the file is uploaded first, so that the Race
+// is won as late as possible, and so that a later export can withdraw the upload.
 func (d Destination) Commit(ctx context.Context, name string, file store.Writer) error {
 	if uploader, ok := file.(store.Uploader); ok && d.Race != nil {
 		if err := uploader.Upload(); err != nil {

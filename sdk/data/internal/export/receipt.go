@@ -14,9 +14,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
-// The upload of a killed or displaced export may reach a bucket after a later export has written the
-// same part. If it arrives before the last step of the later export, that export fails. It must not
-// write the part again, since an export without a turn cannot tell that it is the later. For a
+// The upload of a killed or displaced export may reach a bucket after a later export has written
+// the same part. If it arrives before the last step of the later export, that export fails. It must
+// not write the part again, since an export without a turn cannot tell that it is the later. For a
 // request that arrives after the last step, see late.go.
 
 // Receipt identifies what an export has uploaded to a bucket. It is zero for a file in a directory,
