@@ -396,8 +396,6 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 			parts[i].Staged = &in.Staged[i]
 		}
 	}
-	ctx, done := d.TrackRequests(ctx, o.layout.Beside(""))
-	defer done()
 	// A worker of release 0.5 writes without marking.
 	if err := d.Mark(ctx, parts[0].Name); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", in.Folder, err)

@@ -112,8 +112,6 @@ func (o *output) beginReplacing(ctx context.Context, d export.Destination, in ex
 	if d.Stages() {
 		return nil
 	}
-	ctx, done := d.TrackRequests(ctx, scope)
-	defer done()
 	// No task that writes would mark a directory that only loses its rows.
 	return d.Mark(ctx, old.Parts...)
 }

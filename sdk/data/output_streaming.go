@@ -6,12 +6,28 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
-func init() { linked.StreamingExport = addStreamingExport }
+func init() {
+	linked.StreamingExport = addStreamingExport
+	linked.RemoveSuccess = removeSuccess
+}
+
+// removeSuccess implements streamexport.RemoveSuccess.
+func removeSuccess(ctx context.Context, folder string) error {
+	owner, done := claim.OfProcess()
+	defer done()
+	o := &output{layout: export.AsLines, process: &owner}
+	d, err := o.open(ctx, folder, "", "")
+	if err != nil {
+		return err
+	}
+	return d.RemoveSuccess(ctx, o.layout.Beside(""))
+}
 
 // addStreamingExport adds the steps that export the table of a Streaming job; see package
 // streamexport.

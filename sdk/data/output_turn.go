@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
 	"github.com/fanfold/fanfold/sdk/data/internal/notice"
+	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
 
 // An export takes its turn just before its first change that a reader could see, and keeps it until
@@ -120,10 +121,15 @@ func (o *output) withdrawSuccess(ctx context.Context, d export.Destination) erro
 	if jobs, err := d.Claim.Owner.Lineage(ctx); err != nil || o.retriedJob(jobs) != nil {
 		return err
 	}
-	if o.directories == nil {
-		return d.WithdrawSuccess(ctx, o.layout.Beside(""))
+	if !d.Stages() { // a needless deletion could arrive after this export's own _SUCCESS
+		if found, err := store.HasFile(ctx, d.Store, export.SuccessMarker); !found {
+			return err
+		}
 	}
-	return d.WithdrawSuccess(ctx, o.layout.Below("")) // the rows have not told their directories yet
+	if o.directories == nil {
+		return d.RemoveSuccess(ctx, o.layout.Beside(""))
+	}
+	return d.RemoveSuccess(ctx, o.layout.Below("")) // the rows have not told their directories yet
 }
 
 // endInput is the input of an export's last step. For release 0.6 it is an sdk.Pair.

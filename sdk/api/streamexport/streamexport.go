@@ -4,6 +4,7 @@
 package streamexport
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 
@@ -42,6 +43,12 @@ func ProbeName(job string) string {
 // ClaimName returns the name of an export job's claim, which remains unless the job succeeds.
 func ClaimName(job string) string {
 	return fmt.Sprintf("%s%012d", ProbePrefix, xxhash.Sum64String(job+"end")%1e12)
+}
+
+// RemoveSuccess removes _SUCCESS from a destination as an export does, with a warning if the request
+// may arrive late.
+func RemoveSuccess(ctx context.Context, folder string) error {
+	return linked.RemoveSuccess(ctx, folder)
 }
 
 // Workflow declares an export in one layout. Its tasks are named name.begin, name.write and

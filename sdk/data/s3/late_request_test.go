@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -34,7 +35,10 @@ var (
 	copiedDay   = copiedRows.ReplacedRows(data.AsLines, "day")
 )
 
-const lateNotice = "a late request of it may still change these files"
+const (
+	lateNotice  = "a late request of it may still change these files"
+	marksNotice = "may remove _SUCCESS or place a marker"
+)
 
 // delayer keeps back the first request that would publish a part, as a slow proxy does. It lets
 // those for day=1/ pass, so that the part is not the first of its task.
@@ -239,6 +243,9 @@ func TestExport_WarnsTheNextExportOfAnUnansweredRequest(t *testing.T) {
 					if strings.Contains(log, lateNotice) != want {
 						t.Errorf("export %d: want a notice: %v\n%s", i+1, want, log)
 					}
+					if strings.Contains(log, marksNotice) {
+						t.Errorf("export %d: a notice of a marker, but the request was for a part:\n%s", i+1, log)
+					}
 					wantOwn := !isJob && i == 0 && !isAnswer
 					if strings.Contains(log, "a request got no answer") != wantOwn {
 						t.Errorf("export %d: want a warning of its own request: %v\n%s", i+1, wantOwn, log)
@@ -377,7 +384,7 @@ func TestExport_WarnsOfItsOwnLateMarkerOrRemovalOfSuccess(t *testing.T) {
 				for _, want := range []bool{false, true} {
 					replacing.Store(want)
 					must(t, export(t.Context(), client))
-					if log := takeLog(); strings.Contains(log, "may remove _SUCCESS or place a marker") != want {
+					if log := takeLog(); strings.Contains(log, marksNotice) != want {
 						t.Errorf("want a notice: %v\n%s", want, log)
 					}
 					wantOnlyOutput(t, f)
@@ -399,5 +406,20 @@ func TestExport_SendsNoRemovalOfSuccessToANewDestination(t *testing.T) {
 			})
 			must(t, export(t.Context(), client))
 		})
+	}
+}
+
+func TestRemoveSuccess_WarnsOfAnUnansweredRequest(t *testing.T) {
+	takeLog := captureLog(t)
+	var failed atomic.Bool
+	behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+		isRemoval := r.Method == http.MethodDelete && strings.HasSuffix(r.URL.Path, "/_SUCCESS")
+		return isRemoval && !failed.Swap(true) && refuse(w, http.StatusGatewayTimeout, "GatewayTimeout")
+	})
+	for _, want := range []bool{true, false} {
+		must(t, streamexport.RemoveSuccess(t.Context(), "s3://bucket/out"))
+		if log := takeLog(); strings.Contains(log, marksNotice) != want {
+			t.Errorf("want a warning: %v\n%s", want, log)
+		}
 	}
 }

@@ -2,6 +2,8 @@
 package linked
 
 import (
+	"context"
+
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
@@ -32,6 +34,9 @@ type ExportSteps[Table, File any] = func(
 // StreamingExport is the ExportSteps that package data provides for package streamexport. Its type
 // arguments are those of package data, which imports this one.
 var StreamingExport any
+
+// RemoveSuccess is set by package data, for package streamexport.
+var RemoveSuccess func(ctx context.Context, folder string) error
 
 // SkipInvariantChecks makes package sdktest start nodes that do not check their whole state after
 // each log entry. Our own tests of large states set it.

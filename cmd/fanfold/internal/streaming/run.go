@@ -21,6 +21,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	"github.com/fanfold/fanfold/sdk/api/streamexport"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -139,11 +140,7 @@ func (s *session) removeMarker(ctx context.Context) error {
 	if _, err := os.Stat(s.Output); s.Output == "" || err != nil && !strings.Contains(s.Output, "://") {
 		return nil
 	}
-	store, err := data.Open(s.Output)
-	if err != nil {
-		return err
-	}
-	return store.Remove(ctx, "_SUCCESS")
+	return streamexport.RemoveSuccess(ctx, s.Output)
 }
 
 func (s *session) run(ctx context.Context) error {

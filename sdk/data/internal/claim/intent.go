@@ -35,8 +35,8 @@ type Intent struct {
 	Job     string    `json:"job,omitempty"`
 	Scope   Scope     `json:"scope"`
 	Written time.Time `json:"written"`
-	// Marks is set if the attempt has placed a marker or removed _SUCCESS. Unlike a late part, that
-	// also harms its own export.
+	// Marks is set for requests that place a marker or remove _SUCCESS. Unlike a late part, they
+	// also harm their own export.
 	Marks bool `json:"marks,omitempty"`
 }
 

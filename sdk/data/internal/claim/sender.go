@@ -30,7 +30,7 @@ type Sender struct {
 
 	mu     sync.Mutex
 	intent Intent
-	// A write that has failed may still have created its file, so begun and copies include those.
+	// A canceled write may still have created its file, so begun and copies include those.
 	begun   bool
 	copies  []string // names in the history, one for each day
 	hasCopy bool
@@ -39,13 +39,13 @@ type Sender struct {
 // NewSender returns the Sender for changes to a scope, which must be made with the returned
 // context. If history is not nil, it gets a copy of the intent. That copy outlasts the export's
 // last step, and a user who empties the destination after a crash.
-func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (context.Context, *Sender) {
+func (c Claim) NewSender(ctx context.Context, scope Scope, marks bool, history *History) (context.Context, *Sender) {
 	name := fmt.Sprintf("%s%s-%d", intentPrefix, c.Owner.ID, rand.Uint32())
 	s := &Sender{
 		destination: c.Destination,
 		history:     history,
 		name:        name,
-		intent:      Intent{Name: name, Export: c.Owner.ID, Job: c.Owner.Job, Scope: scope},
+		intent:      Intent{Name: name, Export: c.Owner.ID, Job: c.Owner.Job, Scope: scope, Marks: marks},
 	}
 	return store.OnUnanswered(ctx, func() {
 		if s.sending.Load() > 0 { // between changes there are only requests such as heartbeats
@@ -58,28 +58,22 @@ func (c Claim) NewSender(ctx context.Context, scope Scope, history *History) (co
 func (s *Sender) Owns(intent Intent) bool { return s != nil && intent.Name == s.name }
 
 // Announce writes the intent unless it is recent. It must be called before each Send.
-func (s *Sender) Announce(ctx context.Context) error { return s.announce(ctx, false) }
-
-// AnnounceMarks is Announce for a request that places a marker or removes _SUCCESS.
-func (s *Sender) AnnounceMarks(ctx context.Context) error { return s.announce(ctx, true) }
-
-func (s *Sender) announce(ctx context.Context, marks bool) error {
+func (s *Sender) Announce(ctx context.Context) error {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fresh := s.intent
-	fresh.Marks = fresh.Marks || marks
-	if fresh.Marks == s.intent.Marks && time.Since(s.intent.Written) < intentRefresh {
+	if time.Since(s.intent.Written) < intentRefresh {
 		return nil
 	}
-	s.begun = true
+	fresh := s.intent
 	fresh.Written = time.Now()
 	var copying sync.WaitGroup
 	copying.Go(func() { s.addCopy(ctx, fresh) })
 	err := writeJSON(ctx, s.destination, s.name, fresh, true)
 	copying.Wait()
+	s.begun = s.begun || err == nil || ctx.Err() != nil
 	if errors.Is(err, fs.ErrPermission) { // a policy for release 0.7 may list the names of that release
 		notice.In(ctx).At("output").Add("if this export is interrupted, the next one may not know: "+
 			"allow writing and deleting "+intentPrefix+"* in the destination", 0)

@@ -42,7 +42,30 @@ func (d Destination) isBucket() bool {
 // TrackRequests sets d.Sender, which keeps an intent from the first Mark or Change until done is
 // called. The changes must be made with the returned context. It does nothing if d.Sender is set.
 func (d *Destination) TrackRequests(ctx context.Context, scope claim.Scope) (_ context.Context, done func()) {
-	if !d.isBucket() || d.Sender != nil {
+	if d.Sender != nil {
+		return ctx, func() {}
+	}
+	return d.track(ctx, scope, false)
+}
+
+// sendMarks calls change, which places markers or removes _SUCCESS, if the export still has its
+// turn. Those requests get a brief intent of their own, so that the loss of a task that only writes
+// parts causes no notice for its own export.
+func (d Destination) sendMarks(ctx context.Context, scope claim.Scope, change func(context.Context) error) error {
+	ctx, done := d.track(ctx, scope, true)
+	defer done()
+	if err := d.Sender.Announce(ctx); err != nil {
+		return err
+	}
+	if err := d.CheckTurn(ctx); err != nil {
+		return err
+	}
+	return d.Sender.Send(func() error { return change(ctx) })
+}
+
+// track replaces d.Sender. marks is claim.Intent.Marks.
+func (d *Destination) track(ctx context.Context, scope claim.Scope, marks bool) (_ context.Context, done func()) {
+	if !d.isBucket() {
 		return ctx, func() {}
 	}
 	// Only jobs write the history. The data store of a process may be its own, or it may create
@@ -51,7 +74,7 @@ func (d *Destination) TrackRequests(ctx context.Context, scope claim.Scope) (_ c
 	if history, ok := d.history(); ok && d.Claim.Owner.IsJob() {
 		copies = &history
 	}
-	ctx, d.Sender = d.Claim.NewSender(ctx, scope, copies)
+	ctx, d.Sender = d.Claim.NewSender(ctx, scope, marks, copies)
 	return ctx, func() { d.closeSender(ctx) }
 }
 
@@ -61,11 +84,10 @@ func (d Destination) closeSender(ctx context.Context) {
 	ctx, cancel = context.WithTimeout(ctx, optionalTimeout)
 	defer cancel()
 	intent, needsWarning := d.Sender.Close(ctx)
-	if needsWarning {
-		noticeOwn(ctx, intent)
-	}
 	if intent.Marks { // the last step may not find this intent, or may be this attempt
 		noticeMarks(ctx, intent)
+	} else if needsWarning {
+		noticeOwn(ctx, intent)
 	}
 }
 
@@ -212,7 +234,7 @@ func (d Destination) noticeThreats(ctx context.Context, threats []claim.Intent) 
 
 // noticeMarks is for an intent of this export that has Marks.
 func noticeMarks(ctx context.Context, intent claim.Intent) {
-	const text = "a late request of an interrupted task may remove _SUCCESS or place a marker until %s: " +
+	const text = "a late request of this export may remove _SUCCESS or place a marker until %s: " +
 		"if readers then find the output incomplete, export again"
 	notice.In(ctx).At("output").Add(fmt.Sprintf(text, safeTime(intent)), 0)
 }

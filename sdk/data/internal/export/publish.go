@@ -172,28 +172,18 @@ func (d Destination) Mark(ctx context.Context, names ...string) error {
 	if err := d.Claim.AwaitFinishing(ctx); err != nil {
 		return err
 	}
-	return d.removeSuccess(ctx)
-}
-
-// removeSuccess sends no deletion if there is no _SUCCESS, because it could arrive after the next.
-func (d Destination) removeSuccess(ctx context.Context) error {
 	if found, err := store.HasFile(ctx, d.Store, SuccessMarker); !found {
 		return err
 	}
-	if err := d.Sender.AnnounceMarks(ctx); err != nil {
+	if err := d.RemoveSuccess(ctx, d.Layout.Beside(markers...)); err != nil || !d.Stages() {
 		return err
 	}
-	return d.remove(ctx, []string{SuccessMarker}, []string{""})
+	return store.SyncDir(d.Folder)
 }
 
-// WithdrawSuccess removes _SUCCESS before the export has a turn. scope has all that it may replace.
-func (d Destination) WithdrawSuccess(ctx context.Context, scope claim.Scope) error {
-	if !d.isBucket() {
-		return d.Store.Remove(ctx, SuccessMarker)
-	}
-	ctx, done := d.TrackRequests(ctx, scope)
-	defer done()
-	return d.removeSuccess(ctx)
+// RemoveSuccess removes _SUCCESS for an export that may replace a scope.
+func (d Destination) RemoveSuccess(ctx context.Context, scope claim.Scope) error {
+	return d.sendMarks(ctx, scope, func(ctx context.Context) error { return d.Store.Remove(ctx, SuccessMarker) })
 }
 
 // placeMarkers writes only the missing markers, because some stores limit how often one object can
@@ -215,17 +205,13 @@ func (d Destination) placeMarkers(ctx context.Context, markers []string) error {
 	if err := cmp.Or(lost, requests.Wait()); err != nil || !slices.Contains(exists, false) {
 		return err
 	}
-	if err := d.Sender.AnnounceMarks(ctx); err != nil {
-		return err
-	}
-	if err := d.CheckTurn(ctx); err != nil { // the intent may have had to wait
-		return err
-	}
-	return store.Concurrently(len(markers), func(i int) error {
-		if exists[i] {
-			return nil
-		}
-		return d.Sender.Send(func() error { return store.WriteFile(ctx, d.Store, markers[i], nil, true) })
+	return d.sendMarks(ctx, d.Layout.Beside(markers...), func(ctx context.Context) error {
+		return store.Concurrently(len(markers), func(i int) error {
+			if exists[i] {
+				return nil
+			}
+			return store.WriteFile(ctx, d.Store, markers[i], nil, true)
+		})
 	})
 }
 
