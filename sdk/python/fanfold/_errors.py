@@ -240,15 +240,31 @@ def name_job(error: OutcomeUnknown, job: dict[str, Any]) -> None:
     error.args = (f"{error}; job {job['id']} may exist: {advice}",)
 
 
+def is_interruption(error: dict[str, Any]) -> bool:
+    """Whether the Connect error at the end of a stream only says that the node has cut it off.
+
+    A node does so when the stream's token is no longer valid. The next request learns the reason.
+    """
+    return not error.get("details") and error.get("code") in ("canceled", "deadline_exceeded")
+
+
 def refusal(code: str, message: str, retry_after: float = 0.0, subcode: str = "") -> Error:
     """The exception of a code of the API."""
     error = _KINDS.get(code, Error)(message or code, code, retry_after)
     error._subcode = subcode
+    if code == "UNAUTHENTICATED" and has_subcode(error, "NODE_REMOVED"):
+        # A leader up to release 0.8 rejects the removed node that has forwarded the call. The
+        # caller is not at fault, nothing was done, and another node will serve it.
+        return refusal("NO_LEADER", message, retry_after, "NODE_REMOVED")
     return error
 
 
 # What nodes up to release 0.5 write, which send no subcode. This does not follow a rewording.
-_OLDER_TEXTS = {"LET_FINISH": "revoked without terminate", "START_DEADLINE": "must start by"}
+_OLDER_TEXTS = {
+    "LET_FINISH": "revoked without terminate",
+    "NODE_REMOVED": "was removed from the cluster",
+    "START_DEADLINE": "must start by",
+}
 
 
 def has_subcode(error: Error, subcode: str) -> bool:

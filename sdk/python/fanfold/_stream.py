@@ -14,6 +14,7 @@ import time
 from typing import Any, cast
 from urllib.parse import urlsplit
 
+from ._errors import is_interruption
 from ._wire import SERVICE, TRY_TIMEOUT, Lost, Nodes, envelope, refused, refused_by
 
 _MESSAGE_MAX = 64 << 20
@@ -142,7 +143,7 @@ class Stream:
         except (OSError, ValueError, http.client.HTTPException) as e:
             raise Lost(e, True) from e
         if flags & 2:
-            if "error" in message:
+            if "error" in message and not is_interruption(message["error"]):
                 raise refused_by(message["error"])
             raise Lost(EOFError("the node closed the stream"), True)
         return message

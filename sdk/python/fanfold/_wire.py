@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_verdict, refusal
 from ._routes import Routes
-from ._warnings import warn_of_late_jobs
+from ._warnings import warn_of_late_jobs, warn_once
 
 SERVICE = "/fanfold.v1.Fanfold/"
 TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a call
@@ -143,6 +143,8 @@ class Nodes:
         try:
             status: dict[str, Any] = json.loads(self.post(node, "ClusterStatus", b'{"brief":true}', min(self.try_timeout(), 2.0)))
         except Refused as e:
+            if e.error.code == "UNAUTHENTICATED":  # a proxy may hold back the rejection of the stream that follows
+                warn_once(f"{node} rejects the credentials: {e}")
             return {} if e.error.code == "FORBIDDEN" else None
         except (Lost, Error, ValueError):
             return None
