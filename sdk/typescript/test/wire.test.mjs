@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
-import { envelope, messagesOf } from "../dist/wire/connect.js";
+import { envelope, errorOf, messagesOf } from "../dist/wire/connect.js";
 import messages from "../dist/wire/messages.js";
 import { bool, bytes, opaque, text, uint, uint64 } from "../dist/wire/protobuf.js";
 import { targetOf } from "../dist/wire/target.js";
@@ -47,6 +47,15 @@ test("a stream's messages do not depend on how it is split", async () => {
     assert.deepEqual(await read(chunks), sent);
   }
   await assert.rejects(read([whole.subarray(0, -1)]), /ended unexpectedly/);
+});
+
+test("only the rejection of a removed node counts as an outage", () => {
+  const older = "client certificate rejected: node n2 was removed from the cluster";
+  const codeOf = (info) => errorOf(messages.ErrorInfo.decode(messages.ErrorInfo.encode(info))).code;
+  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: "reworded", subcode: "NODE_REMOVED" }), "NO_LEADER");
+  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: older }), "NO_LEADER");
+  assert.equal(codeOf({ code: "UNAUTHENTICATED", message: older, subcode: "TOKEN_REQUIRED" }), "UNAUTHENTICATED");
+  assert.equal(codeOf({ code: "CONFLICT", message: older, subcode: "NODE_REMOVED" }), "CONFLICT");
 });
 
 test("addresses and tokens", () => {

@@ -22,7 +22,7 @@ export class Api {
     this.nodes = new Nodes(target, target.token);
     this.nodes.failsFast = timeout === undefined;
     this.submitter = new Submitter(this.nodes, this.timeout, this.notes);
-    this.waiter = new Waiter(this.nodes);
+    this.waiter = new Waiter(this.nodes, this.notes);
     this.namespace = target.namespace;
   }
 

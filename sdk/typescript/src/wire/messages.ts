@@ -3,7 +3,9 @@
 import { bool, bytes, type Decoded, type Encodable, list, message, opaque, text, uint, uint64 } from "./protobuf";
 
 export const MapEntry = message({ key: [1, text], value: [2, text] });
-export const ErrorInfo = message({ code: [1, text], message: [2, text], leader: [3, text], retryAfterMs: [4, uint] });
+export const ErrorInfo = message({
+  code: [1, text], message: [2, text], leader: [3, text], retryAfterMs: [4, uint], subcode: [5, text],
+});
 export const TaskError = message({
   type: [1, text], message: [2, text], stack: [3, text], step: [4, text], details: [6, text], cause: [7, text],
 });

@@ -25,6 +25,14 @@ export function tryTimeout(tries: number): number {
   return tries % 4 === 0 ? 5000 : 2000;
 }
 
+/**
+ * Returns how long a survey waits for a node's status in the given try, from 0. A follower takes 2 s
+ * to reject a token that it does not know, so with short tries alone it would seem silent forever.
+ */
+function statusTimeout(tries: number): number {
+  return tries % 4 === 3 ? 5000 : 2000;
+}
+
 interface Status {
   clusterId?: string;
   nodeId?: string;
@@ -210,8 +218,8 @@ export class Nodes {
   }
 
   /** Asks a node for the leader, and waits up to `wait` for the test of the leader's address. */
-  async survey(node: string, wait: number): Promise<Route> {
-    const status = await this.#status(node, wait === 0);
+  async survey(node: string, wait: number, tries = 0): Promise<Route> {
+    const status = await this.#status(node, wait === 0, tries);
     if (status.leaderAddress && (status.proxied || status.nodeId !== status.leaderId)) {
       await Promise.race([this.#follow(status.leaderAddress), sleep(wait)]);
       node = this.leader || node;
@@ -225,9 +233,10 @@ export class Nodes {
     this.survey(node, 0).catch(() => {}); // calls work through the follower too
   }
 
-  async #status(node: string, background: boolean): Promise<Status> {
+  async #status(node: string, background: boolean, tries = 0): Promise<Status> {
     try {
-      const status = JSON.parse(String(await this.post(node, "ClusterStatus", '{"brief":true}', 2000, background))) as Status;
+      const response = await this.post(node, "ClusterStatus", '{"brief":true}', statusTimeout(tries), background);
+      const status = JSON.parse(String(response)) as Status;
       this.#proxied.set(node, status.proxied ?? false);
       if (this.#target.urls.includes(node)) this.#cluster = status.clusterId ?? this.#cluster;
       return status;

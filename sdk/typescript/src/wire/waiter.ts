@@ -1,14 +1,17 @@
 // Waits for any number of jobs on one stream, or with polls behind a proxy, through any outage.
 import { now } from "../duration";
 import type { FanfoldError } from "../errors";
-import { asFanfoldError, isTransient } from "./connect";
+import { asFanfoldError, isTransient, NodeRemoved } from "./connect";
 import { AwaitJobsRequest, AwaitJobsResponse, type JobResult, PollJobsRequest } from "./messages";
 import { type Nodes, tryTimeout } from "./nodes";
+import type { Notes } from "./notes";
 import { Stream } from "./stream";
 
 const maxIds = 20_000; // in one request, which a proxy must accept
 const pollWait = 250; // short, because a job that is awaited meanwhile joins only the next poll
 const idleTimeout = 5000;
+const askAgainAfter = 15_000;
+const askAgainPerJob = 1; // added for each job, so that many waits do not load the leader
 
 export type Listener = (outcome: JobResult | FanfoldError) => void;
 
@@ -21,11 +24,12 @@ export class Waiter {
   #running = false;
   #stream: Stream | undefined;
   #idle: NodeJS.Timeout | undefined;
+  #askAgain: NodeJS.Timeout | undefined;
   #unsent: string[] = [];
   /** Waits that were given up. The node remembers them until the stream ends. */
   #abandoned = 0;
 
-  constructor(readonly nodes: Nodes) {}
+  constructor(readonly nodes: Nodes, readonly notes: Notes) {}
 
   /** Calls `listener` once, unless the returned function is called first. That function must be called in any case. */
   watch(id: string, listener: Listener, patient: boolean): () => void {
@@ -54,6 +58,15 @@ export class Waiter {
     }
   }
 
+  /**
+   * Asks for all jobs, now and from time to time. Keep-alive messages show only that the stream works,
+   * so a lost message would go unnoticed. The node answers at once for a job that has finished.
+   */
+  #askForAll(): void {
+    this.#ask([...this.#listeners.keys()]);
+    this.#askAgain = setTimeout(() => this.#askForAll(), askAgainAfter + this.#listeners.size * askAgainPerJob).unref();
+  }
+
   #noteIdle(): void {
     if (this.#listeners.size > 0) return;
     this.#stream?.keepProcessAlive(false);
@@ -65,7 +78,7 @@ export class Waiter {
     for (let tries = 0; this.#listeners.size > 0; tries++) {
       let node = this.nodes.pick();
       try {
-        const route = await this.nodes.survey(node, 10);
+        const route = await this.nodes.survey(node, 10, tries);
         node = route.node;
         await (route.proxied ? this.#poll(node, tries) : this.#read(node));
       } catch (thrown) {
@@ -75,6 +88,8 @@ export class Waiter {
           for (const id of [...this.#listeners.keys()]) this.#deliver(id, error);
           continue;
         }
+        // If the certificate is the client's own, no node will serve it, and the wait must not be silent.
+        if (error instanceof NodeRemoved) this.notes.log(`still waiting for jobs: ${error.message}`);
         if (!this.outage) tries = 0;
         this.outage = error;
         for (const [listener, started] of this.#impatient) {
@@ -94,11 +109,12 @@ export class Waiter {
     this.#stream = stream;
     this.#abandoned = 0;
     this.#idle = setTimeout(() => this.#listeners.size === 0 && stream.close(), idleTimeout).unref();
-    this.#ask([...this.#listeners.keys()]);
+    this.#askForAll();
     try {
       for await (const message of stream.messages) this.#receive(message);
     } finally {
       clearTimeout(this.#idle);
+      clearTimeout(this.#askAgain);
       this.#stream = undefined;
     }
   }

@@ -80,7 +80,7 @@ export class Connection implements Listener {
       }
       let route = { node: nodes.pick(), proxied: false };
       try {
-        route = await nodes.survey(route.node, directWait);
+        route = await nodes.survey(route.node, directWait, tries);
         if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
         await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
