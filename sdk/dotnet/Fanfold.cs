@@ -620,6 +620,12 @@ internal sealed class Connection : IDisposable
         {
             info = Member(list.EnumerateArray().FirstOrDefault(), "debug") ?? info;
         }
+        // A leader up to release 0.8 rejects the removed node that has forwarded a request. The caller is
+        // not at fault, and another node will serve it. Errors under /v1/ have no subcode to go by.
+        if (Text("code") == "UNAUTHENTICATED" && Text("message").Contains("was removed from the cluster"))
+        {
+            return new("NO_LEADER", Text("message")) { Status = status };
+        }
         if (Text("code") is [>= 'A' and <= 'Z', ..] code) return new(code, Text("message")) { Status = status };
         var temporary = status is 408 or 429 or 500 or > 501;
         return new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", $"HTTP {status} {Text("message")}") { Status = status };

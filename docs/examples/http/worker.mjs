@@ -36,7 +36,10 @@ async function post(path, body, waitMs = 0) {
       if (response.ok) return { ...(await response.json()), sent };
       const message = `HTTP ${response.status}: ${await response.text()}`;
       const unrouted = response.status === 404 && session; // the address has worked, so a proxy has lost its route
-      if (response.status < 500 && response.status !== 429 && !unrouted) return { refused: response.status, message };
+      // A leader up to release 0.8 rejects a removed node that forwards the request. Another node will serve it.
+      const removed = response.status === 401 && message.includes("was removed from the cluster");
+      const temporary = response.status >= 500 || response.status === 429 || unrouted || removed;
+      if (!temporary) return { refused: response.status, message };
       throw new Error(message);
     } catch (error) {
       console.warn(`${path}: ${error.message}`);

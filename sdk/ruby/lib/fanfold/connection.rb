@@ -119,10 +119,17 @@ module Fanfold
       wrapped = Array(info["details"]).grep(Hash).dig(0, "debug") # by the full API
       info = wrapped if wrapped.is_a?(Hash)
       status = response.code.to_i
-      return Error.new(info["code"], info["message"], status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
+      return Error.new(code_of(info), info["message"], status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
 
       temporary = [408, 429, 500, 502, 503, 504].include?(status)
       Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{status}: #{text[0, 500]}", status:)
+    end
+
+    # A leader up to release 0.8 rejects the removed node that has forwarded a request. The caller is
+    # not at fault, and another node will serve it. Errors under /v1/ have no subcode to go by.
+    def code_of(info)
+      removed = info["code"] == "UNAUTHENTICATED" && info["message"].to_s.include?("was removed from the cluster")
+      removed ? "NO_LEADER" : info["code"]
     end
   end
   private_constant :Connection
