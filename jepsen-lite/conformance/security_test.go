@@ -34,12 +34,17 @@ func (w *world) startSecureNode() {
 		cluster.flags = append(cluster.flags, "--any-client")
 	}
 	cluster.access.Certificates = app
-	w.use(cluster.start())
+	w.requireTokens(cluster.start())
+	w.trust(app, cluster.addresses())
+}
+
+// requireTokens creates the first token of a cluster, and moves the scenario there.
+func (w *world) requireTokens(cluster *nodes) {
+	w.use(cluster)
 	admin, err := w.api.CreateToken(w.limited(), sdk.Token{Name: "admin", Role: sdk.RoleAdmin})
 	w.must(err)
 	cluster.access.Token = admin
 	w.use(cluster)
-	w.trust(app, cluster.addresses())
 }
 
 func (w *world) scopedToken(role sdk.Role) string {

@@ -69,6 +69,8 @@ type driver struct {
 	command []string
 	lacks   []feature
 	example *example // the command's last argument is made from it
+	// otherWaits are the client's operations that work like result, with another implementation.
+	otherWaits []string
 }
 
 func (d driver) has(f feature) bool { return !slices.Contains(d.lacks, f) }
@@ -88,7 +90,7 @@ func builtInDrivers(t *testing.T) []driver {
 			name: "go", command: []string{self, goDriverArgument},
 			lacks: []feature{errorCallbacks, routeRetries, background},
 		},
-		{name: "python", command: python("processes"), lacks: []feature{background}},
+		{name: "python", command: python("processes"), lacks: []feature{background}, otherWaits: []string{"asyncResult"}},
 		// Its client is the same.
 		{name: "python-threads", command: python("threads"), lacks: []feature{client, blocking, background}},
 		{name: "ruby", command: ruby, lacks: append(thin, background)},
@@ -133,9 +135,13 @@ type scenario struct {
 
 // scenarios lists the slowest first, so that they overlap with the others.
 var scenarios = []scenario{
+	{"RejectedWait", forEachWait(rejectedWait), client},
+	{"LostResult", forEachWait(lostResult), client},
 	{"Outage", outage, ""},
 	{"HiddenLeader", hiddenLeader, ""},
 	{"Failover", failover, ""},
+	{"SilentWait", forEachWait(silentWait), client},
+	{"SilentWorker", silentWorker, ""},
 	{"LostSession", lostSession, ""},
 	{"BlockedSlots", blockedSlots, ownThread},
 	{"ProxyErrors404", proxyErrors(http.StatusNotFound), ""},
@@ -146,6 +152,8 @@ var scenarios = []scenario{
 	{"Heartbeats", heartbeats, ""},
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},
+	{"RemovedNodeWorker", removedNodeWorker, ""},
+	{"RemovedNodeClient", forEachWait(removedNodeClient), client},
 	{"ShutdownKeeps", shutdownKeeps, embedding},
 	{"ShutdownReports", shutdownReports, ""},
 	{"ShutdownExits", shutdownExits, ""},

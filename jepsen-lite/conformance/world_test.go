@@ -31,6 +31,7 @@ type world struct {
 	prefix    string // of its tasks; no other scenario uses it
 	namespace string
 	dir       string
+	nodes     *nodes
 	api       *sdk.Client
 
 	// These apply to the driver processes that start next.
@@ -61,6 +62,7 @@ func newWorld(t *testing.T, d driver, c *nodes) *world {
 
 // use moves the scenario to another cluster.
 func (w *world) use(c *nodes) *nodes {
+	w.nodes = c
 	w.api = c.client(w.T, w.namespace)
 	w.env["FANFOLD_ADDR"] = c.addresses()
 	if len(c.layout) == 1 { // so that both forms of an address occur

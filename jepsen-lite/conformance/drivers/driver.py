@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import ctypes
 import json
@@ -151,6 +152,8 @@ def call(q: dict[str, Any]) -> dict[str, Any]:
             return {"ids": [job.id for job in client.submit_many(q["task"], q["inputs"])]}
         case "result":
             return {"result": client.job(q["id"]).result(timeout=60)}
+        case "asyncResult":
+            return {"result": asyncio.run(fanfold.AsyncJob(client.job(q["id"])).result(timeout=60))}
         case "relay":
             return {"id": client.submit(q["task"], client.job(q["id"]).result(timeout=60)).id}
         case "guard":
