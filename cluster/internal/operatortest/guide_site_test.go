@@ -10,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,11 +26,12 @@ var guideHosts = []string{"a", "b", "c"}
 
 const guideTimeout = 2 * time.Minute
 
-// guideSite is the machines of TestGuide.
+// guideSite is the machines of TestGuide or TestMembership.
 type guideSite struct {
 	t        *testing.T
 	dir      string
-	hosts    map[string]*guideHost // the nodes, and the intruder d
+	hosts    map[string]*guideHost // the nodes, and the other machines of the test
+	members  []string              // the hosts that the operator gives to --hosts
 	office   *guideHost            // runs the backup and the operator's commands
 	app      *application
 	intruder string // the operator's file that d has as its secret
@@ -39,13 +42,16 @@ type guideHost struct {
 	name, dir string
 	network   *processMachine
 	service   *exec.Cmd
+	exited    chan struct{} // closed when the service has exited
 }
 
-func newGuideSite(t *testing.T) *guideSite {
+// newGuideSite creates the machines a, b, c and office, and the given others.
+func newGuideSite(t *testing.T, others ...string) *guideSite {
 	g := &guideSite{t: t, dir: newProcessSite(t).dir, hosts: map[string]*guideHost{}}
+	g.members = slices.Clone(guideHosts)
 	g.intruder = "other.secret"
 	names := "127.0.0.1 localhost\n"
-	all := []string{"a", "b", "c", "d", "office"}
+	all := slices.Concat(guideHosts, others, []string{"office"})
 	for i, name := range all {
 		h := &guideHost{name: name, dir: filepath.Join(g.dir, name)}
 		h.network = &processMachine{id: "host-" + name, host: fmt.Sprint(Subnet, i+1)}
@@ -57,8 +63,7 @@ func newGuideSite(t *testing.T) *guideSite {
 			h.kill()
 			g.check(h.network.unplug())
 			if t.Failed() {
-				log, _ := os.ReadFile(h.log()) // a host that ran nothing has none
-				t.Logf("the end of the log of %s:\n%s", name, log[max(0, len(log)-6000):])
+				t.Logf("the end of the log of %s:\n%s", name, h.logTail(6000))
 			}
 		})
 	}
@@ -82,11 +87,18 @@ func (g *guideSite) plug(h *guideHost) {
 }
 
 func (h *guideHost) secret() string { return filepath.Join(h.dir, "secret") }
-func (h *guideHost) log() string    { return h.dir + ".log" }
+func (h *guideHost) log() string    { return filepath.Join(filepath.Dir(h.dir), h.name+".log") }
 
-func (h *guideHost) logged(text string) int {
-	log, _ := os.ReadFile(h.log()) // it may not exist yet
-	return strings.Count(string(log), text)
+func (h *guideHost) logText() string {
+	log, _ := os.ReadFile(h.log()) // a host that has run nothing has none
+	return string(log)
+}
+
+func (h *guideHost) logged(text string) int { return strings.Count(h.logText(), text) }
+
+func (h *guideHost) logTail(bytes int) string {
+	log := h.logText()
+	return log[max(0, len(log)-bytes):]
 }
 
 // command returns a line of the manual, to be run on h with its paths moved into the test's directory.
@@ -109,16 +121,45 @@ func (g *guideSite) serve(h *guideHost, line string) {
 	log, err := os.OpenFile(h.log(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	g.check(err)
 	defer log.Close()
-	h.service = h.command("exec " + line)
-	h.service.Stderr = log
-	h.service.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	g.check(h.service.Start())
+	service := h.command("exec " + line)
+	service.Stderr = log
+	service.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	g.check(service.Start())
+	exited := make(chan struct{})
+	go func() {
+		_ = service.Wait() // ProcessState has the outcome
+		close(exited)
+	}()
+	h.service = service
+	h.exited = exited
+}
+
+// hasExited reports whether the service has ended, after which its ProcessState may be read.
+func (h *guideHost) hasExited() bool {
+	select {
+	case <-h.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+// program returns another service of the machine h, with a log of its own.
+func (g *guideSite) program(h *guideHost, name string) *guideHost {
+	p := &guideHost{name: name, dir: h.dir, network: h.network}
+	g.t.Cleanup(func() {
+		p.kill()
+		if g.t.Failed() {
+			g.t.Logf("the end of the log of %s:\n%s", name, p.logTail(1500))
+		}
+	})
+	return p
 }
 
 func (h *guideHost) kill() {
 	if h.service != nil {
 		_ = h.service.Process.Kill() // it may have exited
-		_ = h.service.Wait()
+		<-h.exited
 		h.service = nil
 	}
 }
@@ -171,7 +212,11 @@ func (g *guideSite) installOn(h *guideHost, file string) {
 }
 
 func (g *guideSite) admin(words string) *exec.Cmd {
-	return g.office.command("fanfold " + words + " --hosts a,b,c --secret-file /etc/fanfold/secret")
+	return g.office.command("fanfold " + words + g.clusterFlags())
+}
+
+func (g *guideSite) clusterFlags() string {
+	return " --hosts " + strings.Join(g.members, ",") + " --secret-file /etc/fanfold/secret"
 }
 
 func (g *guideSite) status() string {
@@ -180,7 +225,18 @@ func (g *guideSite) status() string {
 }
 
 func (g *guideSite) awaitVoters() {
-	g.await("three voters", func() bool { return strings.Contains(g.status(), "3 of 3 voters") })
+	want := fmt.Sprintf("%d of %[1]d voters", len(g.members))
+	g.await(want, func() bool { return strings.Contains(g.status(), want) })
+}
+
+// leader waits for a leader, and returns its ID.
+func (g *guideSite) leader() string {
+	var found []string
+	g.await("a leader", func() bool {
+		found = regexp.MustCompile(`(?m)^(\w) +leader `).FindStringSubmatch(g.status())
+		return found != nil
+	})
+	return found[1]
 }
 
 // stage checks that every running node rejects a client without a token, and a node with another secret.

@@ -21,7 +21,7 @@ func TestGuide(t *testing.T) {
 	if *fanfold == "" {
 		t.Skip("needs -fanfold")
 	}
-	g := newGuideSite(t)
+	g := newGuideSite(t, "d")
 	g.start()
 	g.stage("before the first token")
 	g.startBackup()
@@ -112,16 +112,12 @@ func (g *guideSite) awaitService() {
 }
 
 func (g *guideSite) rebuildLeader() {
-	var leader []string
-	g.await("a leader", func() bool {
-		leader = regexp.MustCompile(`(?m)^(\w) +leader `).FindStringSubmatch(g.status())
-		return leader != nil
-	})
-	g.destroy(leader[1])
+	leader := g.leader()
+	g.destroy(leader)
 	g.awaitService()
 	g.stage("after a lost leader")
 	g.install("old.secret")
-	g.startNode(leader[1])
+	g.startNode(leader)
 	g.awaitVoters()
 }
 

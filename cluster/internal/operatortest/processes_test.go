@@ -6,6 +6,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -27,8 +28,12 @@ var (
 const insideEnv = "FANFOLD_OPERATOR_INSIDE"
 
 // TestMain runs the tests again in their own namespaces, so that their network reaches nothing
-// else, and their disks vanish with them.
+// else, and their disks vanish with them. The test binary is also the Go application of
+// TestMembership.
 func TestMain(m *testing.M) {
+	if role := os.Getenv(roleEnv); role != "" {
+		log.Fatal(runGoProgram(role))
+	}
 	flag.Parse()
 	if *fanfold == "" || os.Getenv(insideEnv) != "" {
 		os.Exit(m.Run())
