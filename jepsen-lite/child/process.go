@@ -36,6 +36,7 @@ type Process struct {
 	ended   atomic.Pointer[time.Time]
 	done    chan struct{}
 	err     error // exit status; valid after done is closed
+	unasked bool  // nobody had stopped or killed it when it exited; valid after done is closed
 }
 
 // Start runs this executable with the given arguments and --with-parent. It appends the output to
@@ -72,6 +73,7 @@ func StartExecutable(executable, name, log string, args ...string) (*Process, er
 	p := &Process{Name: name, Log: log, cmd: cmd, stdin: stdin, began: began, done: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
+		p.unasked = !p.killed.Load()
 		p.MarkEnded()
 		close(p.done)
 	}()
@@ -152,6 +154,10 @@ func (p *Process) Crashed() error {
 	}
 	return fmt.Errorf("%s exited unexpectedly: see %s", p.Name, p.Log)
 }
+
+// ExitedByItself reports whether the process exited unexpectedly. Unlike Crashed, it is not reset
+// by a later call of Kill or Stop.
+func (p *Process) ExitedByItself() bool { return !p.Running() && p.unasked }
 
 // exitError describes the exit status of an ended process; nil for success.
 func (p *Process) exitError() error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 const (
 	runner              = "runner" // name in the certificate of all clients and workers
 	certificateValidity = 90 * 24 * time.Hour
+	handshakeTimeout    = 5 * time.Second
 )
 
 // secrets holds the credentials of a secure site: a CA, certificate directories and two tokens. A
@@ -73,9 +75,13 @@ func (x *secrets) node(id string) []string {
 	return []string{"--tls", filepath.Join(x.dir, id)}
 }
 
-func (x *secrets) worker() []string {
+// worker returns the flags of a worker. One behind a proxy needs no certificate.
+func (x *secrets) worker(proxied bool) []string {
 	if x == nil {
 		return nil
+	}
+	if proxied {
+		return []string{"--token", x.work.secret}
 	}
 	return []string{"--tls", filepath.Join(x.dir, runner), "--token", x.work.secret}
 }
@@ -86,6 +92,31 @@ func (x *secrets) client(c sdk.ClientConfig) sdk.ClientConfig {
 		c.Certificates, c.Token = filepath.Join(x.dir, runner), x.admin.secret
 	}
 	return c
+}
+
+// upstream returns the dialer of a proxy, which speaks TLS to the nodes with the clients'
+// certificate.
+func (x *secrets) upstream(dial dialer) (dialer, error) {
+	if x == nil {
+		return dial, nil
+	}
+	folder, err := certs.Open(filepath.Join(x.dir, runner))
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		defer cancel()
+		secured, err := folder.Dialed(ctx, conn, address, certs.HTTP1)
+		if err != nil { // nothing was sent, so the proxy may try the next node
+			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+		}
+		return secured, nil
+	}, nil
 }
 
 // requireTokens creates the tokens, which makes the cluster require authentication.

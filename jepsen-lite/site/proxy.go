@@ -7,21 +7,25 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 )
 
-// proxy is a load balancer that all clients and workers must use. It runs on the host Client.
+// proxy is a load balancer on the host Client. Its clients speak plain HTTP, even to a secure site.
 type proxy struct {
 	*netem.Balancer
 	firewall net.Listener // stands in for the nodes: it accepts connections and never reads them
 }
 
 func (s *Site) newProxy() (*proxy, error) {
-	if s.cfg.Secure || s.cfg.OlderCommand != nil {
-		return nil, errors.New("site: a proxy cannot be combined with TLS or an older release")
+	if s.cfg.OlderCommand != nil {
+		return nil, errors.New("site: a proxy cannot be combined with an older release")
+	}
+	dial, err := s.secrets.upstream(s.doors.DialContext)
+	if err != nil {
+		return nil, err
 	}
 	firewall, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	balancer, err := netem.NewBalancer(s.Addresses(), s.doors.DialContext)
+	balancer, err := netem.NewBalancer(s.Addresses(), dial)
 	if err != nil {
 		return nil, errors.Join(err, firewall.Close())
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -68,6 +68,8 @@ type Site struct {
 	NonVoter *Spare   // nil unless Config.NonVoter is set
 	Formers  []Former // nodes that were in Spares, and have left
 	Damaged  []string // directories of the logs that KeepLog copied
+	// Observer is nil until Observe is called.
+	Observer *observer.Observer
 	cfg      Config
 	doors    netem.Doors // the clients' routing table
 	direct   *sdk.Client // bypasses the fault-injecting network
@@ -199,8 +201,11 @@ func (s *Site) NewClient() (*sdk.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := sdk.ClientConfig{Addresses: addresses, Dialer: doors.DialContext, Logger: slog.New(slog.DiscardHandler)}
-	return sdk.NewClient(s.secrets.client(config))
+	config := s.quietClient(addresses, doors.DialContext)
+	if s.proxy != nil {
+		config.Certificates = "" // the proxy terminates TLS
+	}
+	return sdk.NewClient(config)
 }
 
 // StartNode starts or restarts a node's process. more holds extra arguments for this start only.
@@ -261,7 +266,7 @@ func (s *Site) StartWorker(w *Worker) error {
 		return err
 	}
 	args := append([]string{"worker", "--name", w.ID, "--addresses", strings.Join(addresses, ","), "--doors", doors.String()}, s.cfg.WorkerArgs...)
-	args = append(args, s.secrets.worker()...)
+	args = append(args, s.secrets.worker(s.proxy != nil)...)
 	command := s.cfg.WorkerCommand
 	if w.Older {
 		command = s.cfg.OlderCommand

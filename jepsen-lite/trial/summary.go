@@ -148,6 +148,7 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 			t.evidence.Lives = append(t.evidence.Lives, evidence.Life{Worker: w.ID, PID: p.PID(), Began: began, Stopped: stopped, Ended: ended})
 		}
 	}
+	t.experience = t.readExperience()
 	if t.evidence.Output, err = t.readOutput(); err != nil {
 		return nil, err
 	}
@@ -175,8 +176,9 @@ func (t *trial) summarize(took time.Duration) *Summary {
 	s.Verdicts = append(append(t.evidence.Settled, checker.Check(&t.evidence)...), t.work.Check(&t.evidence)...)
 	s.Gaps = timeline.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	s.Verdicts = append(s.Verdicts, t.steady(s.Gaps)...)
+	s.Verdicts = append(s.Verdicts, t.experience.verdicts()...)
 	s.Submissions = t.evidence.Submissions
-	s.Invalid = t.validity()
+	s.Invalid = append(t.validity(), t.experience.Undecided...)
 	s.LongestGap = timeline.Longest(s.Gaps)
 	s.Outage = timeline.Outage(t.evidence.Ops, timeline.Completions(t.evidence.Ledger.Entries, t.evidence.Start), t.evidence.Faults, t.evidence.Load)
 	s.Leaders = timeline.Leaders(t.evidence.Ledger.Entries, t.evidence.Samples, t.evidence.Start)

@@ -100,6 +100,8 @@ type trial struct {
 	client   *sdk.Client
 	history  *history.Recorder
 	evidence evidence.Evidence
+	// experience is set when all processes have ended.
+	experience experience
 
 	nodeCommand []string // nil to use Command
 	older       []string // older release that the nodes start with, or nil
@@ -172,6 +174,11 @@ func (t *trial) load(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.history.Close()) }()
+	observing, err := t.observe(ctx)
+	if err != nil {
+		return err
+	}
+	defer observing.close() // after an error; otherwise it is closed below
 
 	load := &workload.Load{Site: t.site, Client: t.client, History: t.history, Dir: t.Dir, Seed: t.Seed, Clients: t.Clients, Rate: t.Rate}
 	working, cancel := context.WithTimeout(ctx, t.Time)
@@ -195,6 +202,7 @@ func (t *trial) load(ctx context.Context) (err error) {
 	if err := t.revive(); err != nil {
 		return err
 	}
+	observing.healed()
 	t.Note("load stopped; waiting for all acknowledged jobs to finish")
 	settling, cancel := context.WithTimeout(ctx, t.Settle)
 	defer cancel()
@@ -203,6 +211,12 @@ func (t *trial) load(ctx context.Context) (err error) {
 		settled.Violate(err.Error())
 	}
 	t.evidence.Settled = append(t.evidence.Settled, settled)
+	if settled.Held() { // otherwise the run has failed, and the cluster may serve nobody
+		observing.awaitLastRound()
+	}
+	if err := observing.close(); err != nil {
+		return err
+	}
 	unwatch()
 	watching.Wait()
 	return t.finish(ctx)

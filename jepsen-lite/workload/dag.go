@@ -207,7 +207,8 @@ func graphJobs(e *evidence.Evidence) map[string]*graphJob {
 			switch k := c.Kind.(type) {
 			case *fsmpb.Command_SubmitJob:
 				g, err := dag.Decode(k.SubmitJob.Graph)
-				if id := a.Job.String(); err == nil && jobs[id] == nil {
+				// The long-lived clients of every run submit parked jobs, which have no oracle.
+				if id := a.Job.String(); err == nil && g.Name != evidence.Parked && jobs[id] == nil {
 					j := &graphJob{
 						key: k.SubmitJob.Key, want: sketchOf(seedOf(k.SubmitJob.Key)).expect(), canceled: canceled[id],
 						failed: map[fsm.TaskRef]int{},
