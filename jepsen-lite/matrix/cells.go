@@ -118,7 +118,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 		switch {
 		case n.From != "":
 			upgrades = append(upgrades, n.Name)
-		case !n.Namespace && n.Workload == "":
+		case !n.Namespace && !n.Observed && n.Workload == "":
 			nemeses = append(nemeses, n.Name)
 		}
 	}
@@ -144,6 +144,9 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 				cells[i].Secure = true
 			}
 		}
+	}
+	if tier == "nightly" {
+		cells = append(cells, observed()...) // last, so that a seed keeps its choices for the others
 	}
 	return cells, left, err
 }
@@ -277,6 +280,22 @@ func dedicated() (cells []Cell) {
 	for _, n := range nemesis.All() {
 		if n.Workload != "" {
 			cells = append(cells, cell(n.Workload, n.Name), proxied(cell(n.Workload, n.Name)))
+		}
+	}
+	return cells
+}
+
+// observed runs each nemesis that is aimed at the long-lived clients: with clients on every route,
+// the same with TLS, and with the workers behind a load balancer too.
+func observed() (cells []Cell) {
+	for _, n := range nemesis.All() {
+		if !n.Observed {
+			continue
+		}
+		c := Cell{Workload: "submit", Nemeses: []string{n.Name}, LogStore: "wal"}
+		cells = append(cells, c, proxied(c))
+		if !n.Secure {
+			cells = append(cells, secure(c))
 		}
 	}
 	return cells

@@ -280,3 +280,25 @@ func TestWithHistory_UpgradesNeedTheirOlderProgram(t *testing.T) {
 		t.Errorf("without them %d of %d cells are kept, and %v are left out", len(kept), len(cells), left)
 	}
 }
+
+// If these faults were drawn with the others, every seed would choose other cells than it did.
+func TestCells_TheFaultsOfLongLivedClientsComeLastInTheNightlyTier(t *testing.T) {
+	aimed := func(c Cell) bool {
+		return slices.ContainsFunc(c.Nemeses, func(name string) bool {
+			return slices.Contains([]string{"remove-node", "silence-one", "transfer-idle"}, name)
+		})
+	}
+	for tier, want := range map[string]int{"nightly": 8, "random": 0} {
+		cells, _, err := Cells(tier, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := 0
+		if first := slices.IndexFunc(cells, aimed); first >= 0 {
+			got = len(cells) - first
+		}
+		if got != want {
+			t.Errorf("%s: got %d cells from the first with such a fault on, want %d", tier, got, want)
+		}
+	}
+}

@@ -35,6 +35,8 @@ type Nemesis struct {
 	// Reachable is set if every live worker can reach a leader within its lease whenever the cluster
 	// has one, so that the fault must cost it no task.
 	Reachable bool
+	// Observed is set if the fault is aimed at the site's Observer, and waits for its judgment.
+	Observed bool
 	// Workload, if set, is the only workload with which the matrix combines the fault.
 	Workload string
 	// From is the commit that an upgrade nemesis upgrades from. It is empty for other nemeses.
