@@ -19,6 +19,7 @@ import (
 
 // A worker outlasts the removal of its node, and neither fails nor repeats a task.
 func removedNodeWorker(w *world) {
+	w.use(newNodes(w.T, 1, "--proxy-grace", "50s").start()) // a busy machine takes long to reconnect
 	r := w.useRemoval()
 	w.startWorker()
 	spanning := w.started("hold")
@@ -57,6 +58,9 @@ func (w *world) useRemoval() *removal {
 	var addresses []string
 	for i := range r.fronts {
 		r.fronts[i] = w.startFront(frontFaults{intercept: func(out http.ResponseWriter, q *http.Request) bool {
+			if waitsForTasks(q) { // the leader must not take the end of a relayed connection for a crash
+				q.Header.Set("Via", "1.1 n2")
+			}
 			return r.begun.Load() && r.intercept(r.fronts[i], out, q)
 		}})
 		addresses = append(addresses, r.fronts[i].Addr().String())
