@@ -85,6 +85,9 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	control := http.NewResponseController(w)
 	body := &relayedBody{body: r.Body, control: control}
 	defer body.Close()
+	// HTTP/2 does not notice the end of ctx while it waits for the client's next message.
+	stopWatching := context.AfterFunc(ctx, func() { _ = body.Close() })
+	defer stopWatching()
 	out, err := http.NewRequestWithContext(ctx, r.Method, "http://"+address+r.URL.RequestURI(), body)
 	if err != nil {
 		relayFailed(w, r, err.Error())
@@ -110,6 +113,9 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	maps.Copy(w.Header(), res.Header)
 	w.WriteHeader(res.StatusCode)
 	if err := copyFlushing(w, control, res.Body); err != nil {
+		// Before it hangs up, net/http would read the rest of the open request, and so discard the
+		// messages of a client that still takes the stream for healthy.
+		_ = control.SetReadDeadline(time.Unix(1, 0))
 		panic(http.ErrAbortHandler) // the client must not take the response for complete
 	}
 	for name, values := range res.Trailer {
