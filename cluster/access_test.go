@@ -277,3 +277,31 @@ func (a *accessTable) restore(leader string) {
 	})
 	a.leader("copy")
 }
+
+// Until a removed node exits, it forwards the calls of applications. SDKs give up on UNAUTHENTICATED.
+func TestAccess_ARemovedNodeGetsNoApplicationDenied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newAccessWorld(t, true, "n1", "n2", "n3")
+		leader, _, _ := w.three()
+		w.start("gone", func(c *Config) { c.Peers, c.Join = nil, []string{leader + ":2"} })
+		w.settle(leader, "gone")
+		app := w.createToken(leader, "root", "admin", "")
+		w.settle(leader, "gone")
+		w.lag("gone") // so that it does not learn of its removal from the log
+		w.admin(leader, "RemoveNode", `{"id":"gone"}`)
+
+		list := route{path: rpcPath + "ListJobs", body: "{}"}
+		await := route{path: rpcPath + "AwaitJobs", body: "{}", kind: streamKind}
+		for _, r := range []route{list, await} {
+			if _, body := w.call("gone", app, r); !strings.Contains(body, "is no longer a member") {
+				t.Errorf("%s through the removed node: got %.300q, want NO_LEADER from the leader", r.path, body)
+			}
+			if got, response := w.ask("gone", app, r); got != unavailable {
+				t.Errorf("%s through the removed node is %s, want %s: %s", r.path, got, unavailable, response)
+			}
+			if got, response := w.ask(leader, caller{certificate: "gone"}, r); got != denied {
+				t.Errorf("%s by the removed node is %s, want %s: %s", r.path, got, denied, response)
+			}
+		}
+	})
+}

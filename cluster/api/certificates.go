@@ -112,6 +112,9 @@ func rejectWith(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Requ
 
 // rejectRemovedNodes rejects the certificate of a node that was removed from the cluster. Such a
 // node may only read the member IDs and who leads, from which it learns that it has to exit.
+//
+// Until it exits, the node still forwards the calls of applications, whose credentials are valid.
+// They get NO_LEADER, on which every SDK tries another node.
 func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 	errors := connect.NewErrorWriter()
 	membership := connect.NewUnaryHandler(apiv1connect.FanfoldClusterStatusProcedure, s.memberIDs, connect.WithReadMaxBytes(1<<10))
@@ -119,6 +122,11 @@ func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 		switch who := callerOf(r); {
 		case who.Role != certs.Node || !s.isRemoved(who.Name) || needsNoCertificate(r):
 			next.ServeHTTP(w, r)
+		case r.Header.Get(authz.ForwardedHeader) != "":
+			rejectWith(errors, w, r, &apiv1.ErrorInfo{
+				Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS,
+				Message: "node " + who.Name + ", which forwarded this call, is no longer a member: use another node",
+			})
 		case r.URL.Path == apiv1connect.FanfoldClusterStatusProcedure:
 			membership.ServeHTTP(w, r)
 		default:
