@@ -41,17 +41,22 @@ func (s *server) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 	if err := stream.Send(nil); err != nil { // send the header, so that the client detects a broken connection at once
 		return err
 	}
+	if wantsKeepAlives(ctx) { // send one at once: clients use it to test whether their proxy passes streams
+		if err := stream.Send(new(apiv1.AwaitJobsResponse)); err != nil {
+			return err
+		}
+	}
+	out, stop := withKeepAlives(ctx, stream)
+	defer stop()
 	a := s.newAwaitCall(eng)
 	defer a.waiter.Close()
 	return s.fail(duplex(ctx,
 		func(ctx context.Context) error { return a.receive(ctx, stream) },
-		func(ctx context.Context) error { return a.send(ctx, stream) }))
+		func(ctx context.Context) error { return a.send(ctx, out) }))
 }
 
 // resultSender receives the results of awaited jobs.
-type resultSender interface {
-	Send(*apiv1.AwaitJobsResponse) error
-}
+type resultSender = sender[apiv1.AwaitJobsResponse]
 
 func (s *server) newAwaitCall(eng *engine.Engine) *awaitCall {
 	return &awaitCall{s: s, eng: eng, waiter: eng.Await(), added: make(chan struct{}, 1), pending: map[fsm.JobID]string{}}
@@ -146,13 +151,6 @@ func (a *awaitCall) subscribe(ctx context.Context, ids []fsm.JobID) error {
 }
 
 func (a *awaitCall) send(ctx context.Context, stream resultSender) error {
-	keepAlive, stop := keepAlives(ctx)
-	defer stop()
-	if keepAlive != nil { // send one at once: clients use it to test whether their proxy passes streams
-		if err := stream.Send(new(apiv1.AwaitJobsResponse)); err != nil {
-			return err
-		}
-	}
 	for {
 		if err := a.lookUp(ctx, stream); err != nil {
 			return err
@@ -162,10 +160,6 @@ func (a *awaitCall) send(ctx context.Context, stream resultSender) error {
 		}
 		select {
 		case <-a.added:
-		case <-keepAlive:
-			if err := stream.Send(new(apiv1.AwaitJobsResponse)); err != nil {
-				return err
-			}
 		case <-a.waiter.Ready():
 			finished, err := a.waiter.Take()
 			if err != nil {
@@ -441,9 +435,6 @@ func (s *server) pollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Poll
 type firstResults struct{ res *apiv1.AwaitJobsResponse }
 
 func (f *firstResults) Send(res *apiv1.AwaitJobsResponse) error {
-	if len(res.Results) == 0 {
-		return nil
-	}
 	f.res = res
 	return errResponseFull
 }

@@ -34,12 +34,12 @@ func (s *server) WatchJob(
 	if err := s.authorize(ctx, req.Msg); err != nil {
 		return s.fail(err)
 	}
-	return s.fail(s.watchJob(ctx, req.Msg, stream))
+	out, stop := withKeepAlives(ctx, stream)
+	defer stop()
+	return s.fail(s.watchJob(ctx, req.Msg, out))
 }
 
-func (s *server) watchJob(
-	ctx context.Context, q *apiv1.WatchJobRequest, stream *connect.ServerStream[apiv1.WatchJobResponse],
-) error {
+func (s *server) watchJob(ctx context.Context, q *apiv1.WatchJobRequest, stream sender[apiv1.WatchJobResponse]) error {
 	eng, err := s.leaderEngine()
 	if err != nil {
 		return err
@@ -62,9 +62,6 @@ func (s *server) watchJob(
 	interval := watchInterval(q, watchDefault)
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
-	keepAlive, stop := keepAlives(ctx)
-	defer stop()
-	idle := func() error { return stream.Send(new(apiv1.WatchJobResponse)) }
 	get := &apiv1.GetJobRequest{Id: q.GetId(), Namespace: q.GetNamespace()}
 	var sent *apiv1.JobStatus
 	for {
@@ -85,7 +82,7 @@ func (s *server) watchJob(
 		}
 		for changed := false; !changed; {
 			timer.Reset(interval)
-			if changed, err = untilChanged(ctx, w, timer, hasRunningStep(res.GetJob()), keepAlive, idle); err != nil {
+			if changed, err = untilChanged(ctx, w, timer, hasRunningStep(res.GetJob())); err != nil {
 				return err
 			}
 			if !changed {
@@ -109,16 +106,12 @@ func watchInterval(q *apiv1.WatchJobRequest, byDefault time.Duration) time.Durat
 // progress, so it costs nothing while the job does not change. The caller has confirmed leadership;
 // later reads need not, because w wakes only after a change is committed, and fails with the term.
 func (s *server) watchView(
-	ctx context.Context, id fsm.JobID, q *apiv1.WatchJobRequest, w *engine.Waiter,
-	stream *connect.ServerStream[apiv1.WatchJobResponse],
+	ctx context.Context, id fsm.JobID, q *apiv1.WatchJobRequest, w *engine.Waiter, stream sender[apiv1.WatchJobResponse],
 ) error {
 	s.viewStreams.add(id, 1)
 	defer s.viewStreams.add(id, -1)
 	timer := time.NewTimer(watchMin)
 	defer timer.Stop()
-	keepAlive, stop := keepAlives(ctx)
-	defer stop()
-	idle := func() error { return stream.Send(new(apiv1.WatchJobResponse)) }
 	list := &apiv1.ListShownRequest{Id: q.GetId(), Namespace: q.GetNamespace(), Name: q.GetView()}
 	same := func(a, b *apiv1.Shown) bool { return proto.Equal(a, b) }
 	var sent *apiv1.ListShownResponse
@@ -137,7 +130,7 @@ func (s *server) watchView(
 		}
 		share := time.Duration(s.viewStreams.of(id)) * time.Second / maxViewRate
 		timer.Reset(max(watchInterval(q, watchMin), min(share, watchDefault)))
-		if _, err := untilChanged(ctx, w, timer, false, keepAlive, idle); err != nil {
+		if _, err := untilChanged(ctx, w, timer, false); err != nil {
 			return err
 		}
 	}
@@ -203,11 +196,8 @@ func (s *server) progressed(ctx context.Context, eng *engine.Engine, sent *apiv1
 }
 
 // untilChanged waits for a change and then for the rest of the interval, unless the job has
-// finished. If look is set, it also returns after an interval without a change. It calls idle for
-// each keepAlive tick.
-func untilChanged(
-	ctx context.Context, w *engine.Waiter, interval *time.Timer, look bool, keepAlive <-chan time.Time, idle func() error,
-) (changed bool, err error) {
+// finished. If look is set, it also returns after an interval without a change.
+func untilChanged(ctx context.Context, w *engine.Waiter, interval *time.Timer, look bool) (changed bool, err error) {
 	var due <-chan time.Time
 	if look {
 		due = interval.C
@@ -220,10 +210,6 @@ func untilChanged(
 				return true, err
 			}
 			changed, due = true, interval.C
-		case <-keepAlive:
-			if err := idle(); err != nil {
-				return false, err
-			}
 		case <-due:
 			return changed, nil
 		case <-ctx.Done():

@@ -130,9 +130,6 @@ func (s *server) ownClusterOnly(next http.Handler) http.Handler {
 // connection. The leader cannot tell a restart of the proxy from a crash of the worker.
 const DefaultProxyGrace = 10 * time.Second
 
-// keepAliveEvery is the interval of keep-alive messages; see wire.KeepAliveHeader.
-const keepAliveEvery = time.Second
-
 // connection gives a handler access to its HTTP request.
 type connection struct {
 	r        *http.Request
@@ -193,16 +190,6 @@ func (s *server) proxied(ctx context.Context) bool {
 func sameHost(header, address string) bool {
 	return strings.EqualFold(header, address) ||
 		strings.EqualFold(header+":80", address) || strings.EqualFold(header+":443", address)
-}
-
-// keepAlives returns a channel that ticks when a stream must send an empty message. It is nil
-// unless the client asked for keep-alives.
-func keepAlives(ctx context.Context) (due <-chan time.Time, stop func()) {
-	if c := connectionOf(ctx); c == nil || c.r.Header.Get(wire.KeepAliveHeader) == "" {
-		return nil, func() {}
-	}
-	ticker := time.NewTicker(keepAliveEvery)
-	return ticker.C, ticker.Stop
 }
 
 // servingKey is the context key for the context that ends when the node starts to shut down.
