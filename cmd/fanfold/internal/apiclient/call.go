@@ -123,7 +123,8 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if err == nil && leader == "" {
 			c.preferred.Store(int64(position) + 1)
 		}
-		if err == nil || !transient(err) || ctx.Err() != nil {
+		retriable := transient(err) || c.viaRemovedNode(err)
+		if err == nil || !retriable || ctx.Err() != nil {
 			return c.explain(ctx, err)
 		}
 		info, busy := errorinfo.Of(err), wire.BusyOf(err)

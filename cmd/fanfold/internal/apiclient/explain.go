@@ -36,6 +36,13 @@ func transient(err error) bool {
 	return errors.As(err, &failed) && (failed.Code() == connect.CodeUnavailable || !connect.IsWireError(err))
 }
 
+// viaRemovedNode reports whether a leader of 0.8 or earlier has rejected the removed node that
+// forwarded a call. Another node will serve it, unless the rejected certificate is the client's own.
+func (c *Client) viaRemovedNode(err error) bool {
+	info := errorinfo.Of(err)
+	return info.GetCode() == "UNAUTHENTICATED" && subcode.Of(info) == subcode.NodeRemoved && !c.isNode
+}
+
 // invalidUTF8 reports whether a request could not be sent because one of its strings is not UTF-8.
 func invalidUTF8(err error) bool {
 	var wrong interface{ InvalidUTF8() bool }
