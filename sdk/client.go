@@ -99,6 +99,7 @@ type Client struct {
 	awaits    *awaiter
 	feeds     follow.Feeds
 	polls     streams.Polls
+	sessions  sync.Map // the keys are the *session of each running worker
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
 	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client
@@ -177,12 +178,12 @@ func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
 	c.connections = conn.NewLifetime()
 	c.router = conn.NewRouter(c.connections.Context(), conn.Config{
 		URLs: urls, Secure: c.secure, Status: c.clusterStatus, TestStream: c.testStream, OnSearch: c.reach.record,
+		Stability: &c.stability,
 	})
 	if c.http == nil {
 		c.ownsHTTP = true
 		c.http = conn.NewHTTPClient(c.router, conn.HTTPConfig{
-			Dial: cfg.Dialer, Certificates: folder, Dialed: &c.reach.dialed, Stability: &c.stability,
-			Submits: maxFlights, Polls: maxPolls,
+			Dial: cfg.Dialer, Certificates: folder, Dialed: &c.reach.dialed, Submits: maxFlights, Polls: maxPolls,
 		})
 		if cfg.Token != "" {
 			c.http.Transport = &wire.Bearer{Token: func() string { return cfg.Token }, By: c.http.Transport}

@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
@@ -206,6 +207,14 @@ func (c *Client) classify(base string, err error) verdict {
 		case "OUTCOME_UNKNOWN":
 			c.router.Forget(base)
 			return verdict{err: err, unknown: true}
+		case "UNAUTHENTICATED":
+			// A leader of 0.8 or earlier says this about the node that has forwarded the call.
+			if api.subcode == subcode.NodeRemoved {
+				warnOnce(c.log, api.Message, "fanfold: a call came from a removed node, and is retried: "+
+					"remove that node from the addresses, and do not use its certificate", "error", err)
+				c.router.Forget(base)
+				return verdict{err: err}
+			}
 		}
 		return verdict{err: err, final: true}
 	}
@@ -237,6 +246,13 @@ func (c *Client) classify(base string, err error) verdict {
 	unreachable := errors.As(err, &op) && op.Op == "dial"
 	c.router.NoteFailure(base)
 	return verdict{err: err, unknown: !unreachable}
+}
+
+// isDenied reports whether the error of a call means that the cluster rejects the client's
+// credentials. A call that a removed node has forwarded until its deadline matches ErrDenied too.
+func isDenied(err error) bool {
+	api, ok := errors.AsType[*APIError](err)
+	return ok && api.kind == ErrDenied && api.subcode != subcode.NodeRemoved
 }
 
 // backoff is exponential backoff with jitter. After the nth failure it waits a random fraction of 5

@@ -13,6 +13,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // State is the state of a job or task, as the API and the command line name it.
@@ -82,6 +83,10 @@ func (j *Job[Out]) Existing() bool { return j.existing }
 //
 // If no worker can run the job for a few seconds, the client logs the reason once, and the error
 // for an expired ctx includes it.
+//
+// If the cluster rejects the client's credentials, Await logs that at once, and returns [ErrDenied]
+// after 30 s of such rejections. The job continues, so do not submit it again. Inside a handler,
+// Await keeps waiting instead.
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
 	err := j.client.awaitInto(ctx, j.id, &out, j.hasData)
@@ -164,6 +169,9 @@ func (w *watch) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		if errors.Is(err, conn.ErrBetterRoute) {
+			continue
+		}
 		v := w.client.classify(base, err)
 		if v.final {
 			return v.err
@@ -179,7 +187,7 @@ var errStreamEnded = errors.New("the stream was ended")
 func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := api.WatchJob(ctx, connect.NewRequest(w.request))
+	stream, err := api.WatchJob(conn.Waiting(ctx), connect.NewRequest(w.request))
 	if err != nil {
 		return err
 	}
@@ -300,14 +308,7 @@ func (c *Client) ReadPartial(ctx context.Context, id, step string, w io.Writer) 
 // Result returns a finished job's result as JSON, without waiting. It returns [ErrNotEnded] for an
 // unfinished job, a [*JobError] for a failed or canceled one, and [ErrNotFound] for an unknown ID.
 func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
-	var res *apiv1.GetJobResponse
-	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}))
-		if err == nil {
-			res = r.Msg
-		}
-		return err
-	})
+	res, err := c.jobWithResult(ctx, id)
 	switch r := res.GetResult(); {
 	case err != nil:
 		return nil, fmt.Errorf("sdk: result of job %s: %w", id, err)
@@ -323,4 +324,17 @@ func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
 		return nil, err
 	}
 	return b.Bytes(), nil
+}
+
+// jobWithResult reads a job's status, and its result if it has finished.
+func (c *Client) jobWithResult(ctx context.Context, id string) (res *apiv1.GetJobResponse, err error) {
+	q := &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		r, err := api.GetJob(ctx, connect.NewRequest(q))
+		if err == nil {
+			res = r.Msg
+		}
+		return err
+	})
+	return res, err
 }

@@ -96,6 +96,9 @@ func (c *Client) awaitUndo(ctx context.Context, failed *JobError, u *apiv1.UndoS
 			return u
 		}
 		job, err := c.Status(ctx, failed.Job)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			break // another compensation job may be running
+		}
 		if err == nil {
 			failed.NotCompensated = len(job.GetNotCompensated()) > 0
 		}
@@ -131,16 +134,26 @@ type awaiter struct {
 	wake    chan struct{}
 
 	diagnoses diagnoses
+	rejection rejection
 }
 
-// waiter is one Await. result is set before done is closed.
+// waiter is one Await. result or err is set before done is closed.
 type waiter struct {
-	done   chan struct{}
-	result *apiv1.JobResult
+	done      chan struct{}
+	result    *apiv1.JobResult
+	err       error
+	inHandler bool
 	diagnosis
 }
 
-const askBatch = 1000 // job IDs per stream message
+const (
+	askBatch = 1000 // job IDs per stream message
+	// idleStreamTimeout is how long a stream stays open without waiters. Its keep-alive messages
+	// then cost the node more than a new connection would.
+	idleStreamTimeout = 30 * time.Second
+)
+
+var errStreamIdle = errors.New("nobody is waiting")
 
 // await waits until the job has finished or ctx is done.
 func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error) {
@@ -155,7 +168,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
 	}
 	id = strings.ToUpper(id) // responses use upper case
-	w := &waiter{done: make(chan struct{})}
+	w := &waiter{done: make(chan struct{}), inHandler: ctx.Value(attemptKey{}) != nil}
 	w.began = time.Now()
 	w.deadline, _ = ctx.Deadline()
 	w.schedule(w.began)
@@ -163,7 +176,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 	defer awaiting(ctx, id)()
 	select {
 	case <-w.done:
-		return w.result, nil
+		return w.result, w.err
 	case <-ctx.Done():
 		a.drop(id, w) // no examination changes w afterwards
 		if w.reason.text != "" {
@@ -201,22 +214,30 @@ func (a *awaiter) wakeUp() {
 func (a *awaiter) drop(id string, w *waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	ws := a.waiting[id]
-	for i := range ws {
-		if ws[i] == w {
-			ws = append(ws[:i:i], ws[i+1:]...)
-			break
-		}
+	if a.rejection.isCurrent() {
+		w.reason = stuckReason{text: a.rejection.err.Error() + "; the job continues", quiet: true}
 	}
-	if len(ws) == 0 {
-		delete(a.waiting, id)
-		return
-	}
-	a.waiting[id] = ws
+	a.finish(id, nil, nil, func(other *waiter) bool { return other == w })
 }
 
-// run keeps a stream open until the client is closed. If the stream breaks while nobody is waiting,
-// run returns, and the next Await starts it again.
+// finish ends the waits for a job that match, with a result or an error. Precondition: mu is held.
+func (a *awaiter) finish(id string, result *apiv1.JobResult, err error, match func(*waiter) bool) {
+	a.waiting[id] = slices.DeleteFunc(a.waiting[id], func(w *waiter) bool {
+		if !match(w) {
+			return false
+		}
+		w.result = result
+		w.err = err
+		close(w.done)
+		return true
+	})
+	if len(a.waiting[id]) == 0 {
+		delete(a.waiting, id)
+	}
+}
+
+// run keeps a stream open until the client is closed. If the stream breaks or stays idle while nobody
+// is waiting, run returns, and the next Await starts it again.
 func (a *awaiter) run() {
 	c := a.client
 	var pause backoff
@@ -226,13 +247,14 @@ func (a *awaiter) run() {
 		if a.stop(c.life.Err() != nil) {
 			return
 		}
-		if errors.Is(err, conn.ErrBetterRoute) {
+		if errors.Is(err, conn.ErrBetterRoute) || errors.Is(err, errStreamIdle) {
 			continue
 		}
 		if answered {
 			pause.reset()
 		}
 		v := c.classify(base, err)
+		a.noteFailure(base, v)
 		c.log.Debug("reopening the stream of awaited jobs", "node", base, "error", err)
 		pause.wait(c.life, v)
 	}
@@ -267,11 +289,11 @@ func (a *awaiter) stop(closed bool) bool {
 	return false
 }
 
-// stream receives results until the stream breaks. answered reports that at least one response
-// arrived.
+// stream receives results until the stream breaks. answered reports that the node has accepted
+// the stream.
 func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream := api.AwaitJobs(ctx)
+	stream := api.AwaitJobs(conn.Waiting(ctx))
 	a.restart()
 	var sender sync.WaitGroup
 	sender.Go(func() {
@@ -285,14 +307,28 @@ func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (a
 	})
 	defer sender.Wait()
 	defer cancel()
-	for {
+	used := time.Now()
+	for first := true; time.Since(used) < idleStreamTimeout; first = false {
 		res, err := stream.Receive()
 		if err != nil {
 			return answered, err
 		}
+		if first && len(res.Results) == 0 {
+			continue // a node sends this keep-alive message before it checks the client's namespace
+		}
 		answered = true
+		if a.hasWaiters() {
+			used = time.Now()
+		}
 		a.deliver(res.Results)
 	}
+	return answered, errStreamIdle
+}
+
+func (a *awaiter) hasWaiters() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.waiting) > 0
 }
 
 // restart marks all awaited IDs as unsent.
@@ -329,12 +365,38 @@ func (a *awaiter) take(limit int) []string {
 func (a *awaiter) deliver(results []*apiv1.JobResult) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.noteAccepted()
 	for _, r := range results {
 		for _, w := range a.waiting[r.Id] {
 			w.result = r
 			close(w.done)
 		}
 		delete(a.waiting, r.Id)
+	}
+}
+
+// recoverResult ends the waits for a job that the diagnosis has found finished or gone, in case the
+// stream has lost the result.
+func (a *awaiter) recoverResult(id string) {
+	// Someone who starts to wait during the read may have retried the job, and wants its next result.
+	a.mu.Lock()
+	earlier := slices.Clone(a.waiting[id])
+	a.mu.Unlock()
+	if len(earlier) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(a.client.life, conn.TryTimeout)
+	defer cancel()
+	res, err := a.client.jobWithResult(ctx, id)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case err == nil && State(res.GetResult().GetState()).Ended():
+		a.finish(id, res.GetResult(), nil, func(w *waiter) bool { return slices.Contains(earlier, w) })
+	case errors.Is(err, ErrNotFound):
+		// The result of a purged job may still be on its way. On the stream, the rejection follows it.
+		a.unsent = append(a.unsent, id)
+		a.wakeUp()
 	}
 }
 

@@ -27,13 +27,14 @@ import (
 // scripted is one node. A test fills in the calls that it expects; others are unimplemented.
 type scripted struct {
 	apiv1connect.UnimplementedFanfoldHandler
-	leader    string
-	address   string // set by serve
-	submit    func(ctx context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error)
-	submitted func() // a stream of submissions has ended; may be nil
-	await     func(ctx context.Context, s *awaitStream) error
-	work      func(ctx context.Context, s *workStream) error
-	call      func(method string, msg any) (any, error)
+	leader     string
+	address    string // set by serve
+	submit     func(ctx context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error)
+	submitted  func() // a stream of submissions has ended; may be nil
+	await      func(ctx context.Context, s *awaitStream) error
+	keepsAlive bool // it promises keep-alive messages on the streams of await
+	work       func(ctx context.Context, s *workStream) error
+	call       func(method string, msg any) (any, error)
 
 	mu    sync.Mutex
 	blobs map[string][]byte
@@ -80,6 +81,12 @@ func (s *scripted) SubmitStream(ctx context.Context, stream *submitStream) error
 }
 
 func (s *scripted) AwaitJobs(ctx context.Context, stream *awaitStream) error {
+	if s.keepsAlive {
+		stream.ResponseHeader().Set(wire.KeepAliveHeader, "1")
+	}
+	if err := stream.Send(nil); err != nil { // as a node does
+		return err
+	}
 	return s.await(ctx, stream)
 }
 

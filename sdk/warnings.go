@@ -103,9 +103,10 @@ type diagnoses struct {
 
 // stuckReason says why a job makes no progress.
 type stuckReason struct {
-	text    string // "": no reason is known
-	failure bool   // it is an ordinary failed attempt
-	quiet   bool   // that failure explains a timeout, but deserves no warning
+	text     string // "": no reason is known
+	failure  bool   // it is an ordinary failed attempt
+	quiet    bool   // that failure explains a timeout, but deserves no warning
+	finished bool   // the job has finished or is gone, so only its result is missing
 }
 
 // diagnosis is the part of a waiter that says why its job is stuck. The awaiter's mutex guards it.
@@ -164,8 +165,11 @@ func (a *awaiter) diagnose() {
 	for _, id := range ids {
 		reason, waiters, err := a.client.whyStuck(id)
 		each = max(each, time.Duration(waiters)*pausePerWaiter)
+		if reason.finished {
+			a.recoverResult(id)
+		}
 		switch {
-		case !a.noteReason(id, reason, errors.Is(err, ErrDenied)):
+		case !a.noteReason(id, reason, isDenied(err)):
 		case reason.failure:
 			a.client.log.Warn("a task of an awaited job has failed, and will be retried",
 				"job", id, "reason", reason.text)
@@ -275,6 +279,9 @@ func (c *Client) whyStuck(id string) (reason stuckReason, waiters int, err error
 			}
 			return err
 		})
+		if depth == 0 && (errors.Is(err, ErrNotFound) || State(e.GetJobState()).Ended()) {
+			return stuckReason{finished: true}, waiters, nil
+		}
 		if err != nil || e.GetStale() {
 			return stuckReason{}, waiters, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // The leader takes a closed stream for a dead process. So a worker that suspects its stream, or
@@ -197,7 +198,7 @@ func (c *connector) greet(l *workLink) (*apiv1.WorkResponse, error) {
 		}
 		answered <- answer{first, err}
 	}()
-	stopTimer := conn.AfterFunc(conn.TryTimeout, l.suspect)
+	stopTimer := timeout.AfterFunc(conn.TryTimeout, l.suspect)
 	defer stopTimer()
 	until, stop := c.client.router.UntilBetter(context.WithoutCancel(l.ctx), l.base, l.polling)
 	defer stop()

@@ -232,7 +232,7 @@ func (f *functionAttempt) ReadInput(job string) ([]byte, error) {
 func (f *functionAttempt) Publish(view string, doc []byte, onlyIfUnset bool) {
 	if w := f.session.worker; onlyIfUnset && !w.viewsDenied.Load() {
 		at, err := w.client.readView(f.ctx, view, f.msg.Job, new(any))
-		w.viewsDenied.Store(errors.Is(err, ErrDenied))
+		w.viewsDenied.Store(isDenied(err))
 		if !at.IsZero() {
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Go cannot stop a handler, and the process may live on after Run. Releasing such a task would start
@@ -226,7 +226,7 @@ func (d *shutdown) leave() {
 	d.leaving = true
 	d.wakeUp()
 	d.mu.Unlock()
-	stop := conn.AfterFunc(leaveTime, d.end)
+	stop := timeout.AfterFunc(leaveTime, d.end)
 	defer stop()
 	<-d.disconnected // the leader closes the stream
 	d.log.Info("worker stopped")

@@ -37,6 +37,7 @@ const layers = `
 	sdk/api/newer                       <  cluster
 	sdk/api/newer                       <  sdk
 	sdk/api/storefiles                  <  sdk
+	sdk/internal/timeout                <  sdk/api/wire
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest

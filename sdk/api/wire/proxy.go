@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Headers for clients that may not reach the nodes directly.
@@ -34,23 +36,27 @@ var ErrSilent = errors.New("the node stopped responding")
 var ErrBodyTooLarge = errors.New("a proxy in front of the nodes rejected the request as too large: raise its limit, such as nginx's client_max_body_size")
 
 // KeepAlive opens a stream by sending r with the given function, and fails it with ErrSilent when
-// the node stops responding. The response must begin within the given timeout. Behind a load
-// balancer, only the stream's own connection shows whether its node is alive, because any other may
-// reach a different node.
+// the node stops responding. The response must begin within the given timeout. Only the stream's own
+// connection shows whether it still works: a firewall may drop one connection and pass the others,
+// and behind a load balancer the others may reach a different node.
 func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, first time.Duration) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r = r.Clone(ctx)
 	r.Header.Set(KeepAliveHeader, "1")
-	timer := time.AfterFunc(first, func() { cancel(ErrSilent) })
+	if r.Body != nil { // HTTP/2 does not notice the end of ctx while it waits for the next message to send
+		context.AfterFunc(ctx, func() { _ = r.Body.Close() })
+	}
+	hangUp := func() { cancel(ErrSilent) }
+	stop := timeout.AfterFunc(first, hangUp)
 	res, err := do(r)
-	timer.Stop()
+	stop()
 	body := &watchedBody{ctx: ctx, cancel: cancel}
 	if err != nil {
 		defer cancel(nil)
 		return nil, body.reason(err)
 	}
 	if res.Header.Get(KeepAliveHeader) != "" {
-		body.timer = timer
+		body.onSilence = hangUp
 	}
 	body.ReadCloser, res.Body = res.Body, body
 	return res, nil
@@ -60,15 +66,15 @@ func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, 
 // node.
 type watchedBody struct {
 	io.ReadCloser
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	timer  *time.Timer // nil: the node sends no keep-alive messages
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	onSilence func() // nil: the node sends no keep-alive messages
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
-	if b.timer != nil {
-		b.timer.Reset(streamSilence)
-		defer b.timer.Stop()
+	if b.onSilence != nil {
+		stop := timeout.AfterFunc(streamSilence, b.onSilence)
+		defer stop()
 	}
 	n, err := b.ReadCloser.Read(p)
 	return n, b.reason(err)

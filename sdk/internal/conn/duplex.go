@@ -15,6 +15,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Each bidirectional stream has its own HTTP/1.1 connection. Its two directions are then
@@ -27,13 +28,18 @@ const (
 	pingProbeAfter = 100 * time.Millisecond // after this, a ping probes for another leader
 	idlePing       = 2 * time.Second        // interval between pings on an idle stream
 	pingTimeout    = 3 * time.Second        // after this, the node counts as unresponsive
+	keepAliveEvery = time.Second            // interval between a node's keep-alive messages
 )
+
+// messageHead is the size of a message's flags and length, which is all of a keep-alive message
+// (https://connectrpc.com/docs/protocol#streaming-request).
+const messageHead = 5
 
 // duplex opens a bidirectional stream. watched enables pings, for streams that may be idle for
 // long. The response headers may not arrive until the node's first message.
 func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*http.Response, error) {
 	ctx, hangUp := context.WithCancelCause(r.Context())
-	s := &duplexBody{ctx: ctx, hangUp: hangUp}
+	s := &duplexBody{ctx: ctx, hangUp: hangUp, keptAlive: r.Header.Get(wire.KeepAliveHeader) != ""}
 	// the transport waits for the body, and the caller for the transport
 	context.AfterFunc(ctx, func() { _ = r.Body.Close() })
 	if watched {
@@ -62,7 +68,7 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 
 // ping checks that the node of r is alive. Any response counts.
 func (t *transport) ping(ctx context.Context, r *http.Request) error {
-	ctx, cancel := withTimeout(ctx, pingTimeout)
+	ctx, cancel := timeout.Context(ctx, pingTimeout)
 	defer cancel()
 	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
 	defer t.route.probeLeader(ctx, base, pingProbeAfter, cancel)()
@@ -81,13 +87,18 @@ func (t *transport) ping(ctx context.Context, r *http.Request) error {
 // duplexBody is the response body of a bidirectional stream.
 type duplexBody struct {
 	io.ReadCloser
-	ctx    context.Context // of the stream
-	hangUp context.CancelCauseFunc
-	heard  atomic.Bool // data has arrived since the last check
+	ctx       context.Context // of the stream
+	hangUp    context.CancelCauseFunc
+	keptAlive bool        // the client has asked for keep-alive messages
+	heard     atomic.Bool // data has arrived since the last check
+	busy      atomic.Bool // that data was more than keep-alive messages
 }
 
 func (s *duplexBody) Read(p []byte) (int, error) {
 	n, err := s.ReadCloser.Read(p)
+	if n > messageHead { // Connect reads the head of each message by itself
+		s.busy.Store(true)
+	}
 	if n > 0 {
 		s.heard.Store(true)
 	}
@@ -113,10 +124,11 @@ func (s *duplexBody) reason(err error) error {
 // watch ends the stream, or calls its OnSilence, if its node stops responding; otherwise a network
 // partition would hold it open for the minutes that TCP takes to give up. A stream that was active
 // is pinged as soon as it falls silent. An idle one, of which there may be thousands, is pinged
-// only occasionally.
+// only occasionally, or when a keep-alive message is late.
 func (s *duplexBody) watch(stability *Stability, ping func(context.Context) error) {
 	ticker := time.NewTicker(busyCheck)
 	defer ticker.Stop()
+	pingAfter := probeAfter
 	for silences := 0; ; {
 		select {
 		case <-s.ctx.Done():
@@ -132,11 +144,15 @@ func (s *duplexBody) watch(stability *Stability, ping func(context.Context) erro
 		}
 		if s.heard.Swap(false) {
 			silences = 0
+			pingAfter = probeAfter
+			if busy := s.busy.Swap(false); s.keptAlive && !busy {
+				pingAfter += keepAliveEvery
+			}
 			ticker.Reset(busyCheck)
 			continue
 		}
 		silences++
-		if silences < int(probeAfter/busyCheck) {
+		if silences < int(pingAfter/busyCheck) {
 			continue
 		}
 		if ping(s.ctx) != nil {
@@ -181,8 +197,7 @@ func (m *messages) WriteTo(w io.Writer) (n int64, err error) {
 func (m *messages) next() error {
 	m.message = m.message[:0]
 	if m.unread == 0 {
-		const head = 5 // flags and length (https://connectrpc.com/docs/protocol#streaming-request)
-		m.message = slices.Grow(m.message, head)[:head]
+		m.message = slices.Grow(m.message, messageHead)[:messageHead]
 		if _, err := io.ReadFull(m.ReadCloser, m.message); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Behind a proxy the client assumes the worst: only HTTP/1.1, buffered requests, and that any
@@ -155,7 +156,7 @@ func (r *Router) Poll(ctx context.Context, base string, waits bool, request func
 			limit = TryTimeout
 		}
 		try, cancel := context.WithCancel(ctx)
-		stop := AfterFunc(wait+limit, cancel)
+		stop := timeout.AfterFunc(wait+limit, cancel)
 		err = request(try, wait)
 		timedOut := !stop()
 		cancel()
@@ -184,12 +185,14 @@ func (r *Router) timeoutOfTry(base string, n int) time.Duration {
 func (r *Router) NoteTimeout(base string) {
 	if r.noteSilence(hostOf(base)) {
 		r.proxyHung.Store(true)
-		r.closeIdle()
+		if r.transport != nil {
+			r.transport.CloseIdleConnections()
+		}
 	}
 }
 
 // Requester returns the HTTP client for the API stub of base. It sends requests with next, adds the
-// routing headers, and keeps streams through a proxy alive.
+// routing headers, and asks for keep-alive messages where a ping would not do.
 func (r *Router) Requester(base string, next connect.HTTPClient) connect.HTTPClient {
 	return requester{router: r, base: base, next: next}
 }
@@ -224,13 +227,16 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 		if silenceHandler(r.Context()) != nil {
 			return keepAlive(c.next.Do, r, first, func(responded bool) { router.noteStream(p, responded) })
 		}
+		if failures == streamFailuresMax-1 { // the node may be slow: a follower takes 2 s to reject a token
+			first = TryTimeout
+		}
 		res, err := wire.KeepAlive(c.next.Do, r, first)
 		if err == nil || errors.Is(err, wire.ErrSilent) {
 			router.noteStream(p, err == nil)
 		}
 		return res, err
 	}
-	res, err := c.next.Do(r)
+	res, err := c.send(r)
 	if err == nil && len(res.Header[wire.FollowerHeader]) > 0 {
 		router.noteFollower(c.base)
 	}

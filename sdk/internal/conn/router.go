@@ -23,6 +23,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // Config configures a Router.
@@ -38,6 +39,8 @@ type Config struct {
 	TestStream func(ctx context.Context, base string) error
 	// OnSearch is told after each search for the leader why no node responded, or nil if one did.
 	OnSearch func(error)
+	// Stability tells whether the network can fail.
+	Stability *Stability
 }
 
 // Router chooses the node to call. Every node forwards calls to the leader, so any configured
@@ -48,7 +51,7 @@ type Router struct {
 	cfg  Config
 
 	proxyHung atomic.Bool // a try through a proxy has timed out at least once
-	closeIdle func()      // set by NewHTTPClient
+	transport *transport  // set by NewHTTPClient; nil if the program has its own HTTP client
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host
@@ -78,7 +81,7 @@ const (
 // NewRouter returns a router whose background work ends with life.
 func NewRouter(life context.Context, cfg Config) *Router {
 	return &Router{
-		life: life, cfg: cfg, closeIdle: func() {},
+		life: life, cfg: cfg,
 		next:  rand.IntN(len(cfg.URLs)), // so that clients do not all start at the first address
 		paths: map[string]*path{}, tried: map[string]time.Time{},
 		moved: make(chan struct{}), nextProbe: make([]time.Time, len(cfg.URLs)),
@@ -126,7 +129,7 @@ func (r *Router) current() string {
 // which may be able to forward the call.
 func (r *Router) search(caller context.Context) string {
 	defer r.endSearch()
-	ctx, cancel := withTimeout(caller, askTimeout)
+	ctx, cancel := timeout.Context(caller, askTimeout)
 	defer cancel()
 	answers := make(chan leaderView, len(r.cfg.URLs))
 	for i, base := range r.cfg.URLs {

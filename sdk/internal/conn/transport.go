@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
 // transport chooses a kind of connection for each call. Most calls share one HTTP/2 connection per
@@ -46,7 +47,6 @@ type HTTPConfig struct {
 	Dial         dialer        // nil selects a net.Dialer
 	Certificates *certs.Folder // for https:// addresses; may be nil
 	Dialed       *atomic.Bool  // is set once a connection has been opened
-	Stability    *Stability    // observes the connections
 	// Submits and Polls are the most concurrent requests of each kind. They size the idle pools.
 	Submits, Polls int
 }
@@ -60,7 +60,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := withTimeout(ctx, dialTimeout)
+		ctx, cancel := timeout.Context(ctx, dialTimeout)
 		defer cancel()
 		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
@@ -68,7 +68,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 			return nil, err
 		}
 		cfg.Dialed.Store(true)
-		cfg.Stability.observe(conn)
+		router.cfg.Stability.observe(conn)
 		return &ownConn{Conn: conn, release: context.AfterFunc(router.life, func() { _ = conn.Close() })}, nil
 	}
 	t := &transport{
@@ -76,7 +76,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 		submits:   newHTTP1(dial, sendBuffer, cfg.Submits),
 		streams:   newHTTP1(dial, 16<<10, cfg.Submits),
 		plain:     newHTTP1(dial, 16<<10, 2*cfg.Polls),
-		stability: cfg.Stability,
+		stability: router.cfg.Stability,
 		route:     router,
 	}
 	if cfg.Certificates != nil {
@@ -86,9 +86,8 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// Nodes never redirect. A proxy might, possibly to plain HTTP.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	client := &http.Client{CheckRedirect: noRedirect, Transport: t}
-	router.closeIdle = client.CloseIdleConnections
-	return client
+	router.transport = t
+	return &http.Client{CheckRedirect: noRedirect, Transport: t}
 }
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -100,7 +99,7 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := withTimeout(ctx, dialTimeout)
+		ctx, cancel := timeout.Context(ctx, dialTimeout)
 		defer cancel()
 		return folder.Dialed(ctx, conn, address, protocol)
 	}
@@ -158,22 +157,35 @@ func newHTTP1(dial dialer, writeBuffer, idle int) *http.Transport {
 	}
 }
 
-func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+// choose returns the kind of connection for a request.
+func (t *transport) choose(r *http.Request) *http.Transport {
 	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
 	switch {
-	case is(apiv1connect.FanfoldSubmitJobsProcedure):
-		return t.submit(r)
-	case is(apiv1connect.FanfoldSubmitStreamProcedure):
-		return t.duplex(r, t.submits, false) // each request has its own timeout
+	case is(apiv1connect.FanfoldSubmitJobsProcedure), is(apiv1connect.FanfoldSubmitStreamProcedure):
+		return t.submits
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure),
 		// HTTP/2's pings cannot be suspended, and a test may watch a job for months of virtual time.
 		is(apiv1connect.FanfoldWatchJobProcedure) && t.stability.Simulated():
-		return t.duplex(r, t.streams, r.Header.Get(wire.KeepAliveHeader) == "")
+		return t.streams
 	}
 	if p, known := t.route.pathTo(r.URL.Host); !known || p.proxied {
-		return t.plain.RoundTrip(r)
+		return t.plain
 	}
-	return t.shared.RoundTrip(r)
+	return t.shared
+}
+
+func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	switch by := t.choose(r); {
+	case by == t.streams:
+		// Behind a proxy, a ping could reach another node, so keep-alive messages replace it.
+		p, _ := t.route.pathTo(r.URL.Host)
+		return t.duplex(r, by, !p.proxied || r.Header.Get(wire.KeepAliveHeader) == "")
+	case by != t.submits:
+		return by.RoundTrip(r)
+	case strings.HasSuffix(r.URL.Path, apiv1connect.FanfoldSubmitStreamProcedure):
+		return t.duplex(r, by, false) // each request has its own timeout
+	}
+	return t.submit(r)
 }
 
 // submit copies the body into a bytes.Reader. For any other type the transport sends the headers in

@@ -1,4 +1,11 @@
-package conn
+// Package timeout has timeouts that do not count the delays of their own process.
+//
+// A process whose goroutines are all computing reads a response only after each of them has had its
+// turn, which can take seconds. Timers skip that queue, so an ordinary timeout would blame a
+// healthy node. The timeouts here also count rounds of the scheduler. An idle process waits exactly
+// as long as it was told to, and a starved or suspended one as much longer as it needs to see a
+// response.
+package timeout
 
 import (
 	"context"
@@ -7,12 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 )
-
-// A process whose goroutines are all computing reads a response only after each of them has had its
-// turn, which can take seconds. Timers skip that queue, so an ordinary timeout would blame a
-// healthy node. The timeouts here also count rounds of the scheduler. An idle process waits exactly
-// as long as it was told to, and a starved or suspended one as much longer as it needs to see a
-// response.
 
 // timeoutRounds is several times the number of rounds that a request on a new connection takes.
 const timeoutRounds = 32
@@ -40,8 +41,8 @@ func AfterFunc(d time.Duration, f func()) (stop func() bool) {
 	}
 }
 
-// withTimeout is context.WithTimeout by AfterFunc.
-func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// Context is context.WithTimeout by AfterFunc.
+func Context(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
 	return timeoutContext{ctx}, func() { stop(); cancel(nil) }

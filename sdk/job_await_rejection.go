@@ -1,0 +1,114 @@
+package sdk
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// A node can reject the stream of awaited jobs, usually because the client's token has expired. The
+// jobs continue, so a caller that took the error for a job's failure would submit it again or
+// compensate it. Await therefore logs the rejection at once, and fails only when it has lasted.
+
+// deniedTimeout is how long a wait outlasts the rejection of its credentials. It leaves time to
+// replace a certificate, and for a node that is behind to learn of a new token.
+const deniedTimeout = 30 * time.Second
+
+// rejection is the last error of an awaiter's stream that a retry is unlikely to change. It is reset
+// when a node accepts the stream.
+type rejection struct {
+	err  error // nil: none
+	at   time.Time
+	node string // the base URL that gave it
+	// deniedSince is when the cluster began to reject the credentials. It is zero if that was
+	// interrupted.
+	deniedSince time.Time
+}
+
+// isCurrent reports whether the rejection still holds. An old one does not: nobody has been waiting
+// since, or a node that sends no keep-alive messages has accepted the stream.
+func (r *rejection) isCurrent() bool { return r.err != nil && time.Since(r.at) < deniedTimeout }
+
+// isInterruptedBy reports whether a transient error at a node shows an outage, in which a rejection
+// proves little. Two errors do not. The client also tries addresses that it cannot reach. And a
+// follower takes 2 s to reject an unknown token, so behind a proxy most tries time out.
+func (r *rejection) isInterruptedBy(node string, err error) bool {
+	_, responded := errors.AsType[*APIError](err)
+	return responded || (node == r.node && !errors.Is(err, wire.ErrSilent))
+}
+
+// noteFailure records why the stream has ended. It logs a new rejection, and ends the waits that have
+// been denied for too long.
+func (a *awaiter) noteFailure(node string, v verdict) {
+	isNew, deniedFor := a.recordFailure(node, v)
+	if isNew {
+		a.client.log.Warn("the wait for a job was rejected, and is retried; the job continues", "error", v.err)
+	}
+	if deniedFor >= deniedTimeout {
+		a.failDenied(v.err)
+	}
+}
+
+func (a *awaiter) recordFailure(node string, v verdict) (isNewRejection bool, deniedFor time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := &a.rejection
+	if !v.final {
+		if r.isInterruptedBy(node, v.err) {
+			r.deniedSince = time.Time{}
+		}
+		return false, 0
+	}
+	isNewRejection = !r.isCurrent()
+	r.err = v.err
+	r.at = time.Now()
+	r.node = node
+	if !isDenied(v.err) { // such as the 401 of a proxy, which may be its own outage
+		r.deniedSince = time.Time{}
+		return isNewRejection, 0
+	}
+	if isNewRejection || r.deniedSince.IsZero() {
+		r.deniedSince = r.at
+	}
+	return isNewRejection, r.at.Sub(r.deniedSince)
+}
+
+// noteAccepted forgets the last rejection. Precondition: mu is held.
+func (a *awaiter) noteAccepted() {
+	if a.rejection.err != nil {
+		a.rejection = rejection{}
+		a.diagnoses.denied = false
+	}
+}
+
+// failDenied ends the waits that began at least deniedTimeout ago. It spares handlers, whose error
+// would fail their task and start compensations while the awaited job runs. A handler may wait with
+// another context than its own, so a wait is also spared while an older task of this client runs.
+func (a *awaiter) failDenied(cause error) {
+	err := fmt.Errorf("%w; the job continues, so do not submit it again, but await it with valid credentials", cause)
+	oldestTask, hasTasks := a.client.oldestTask()
+	isDue := func(w *waiter) bool {
+		mayBeHandler := w.inHandler || (hasTasks && !oldestTask.After(w.began))
+		return !mayBeHandler && time.Since(w.began) >= deniedTimeout
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for id := range a.waiting {
+		a.finish(id, nil, err, isDue)
+	}
+}
+
+// oldestTask returns when the oldest unfinished task of the client's workers was assigned.
+func (c *Client) oldestTask() (assigned time.Time, found bool) {
+	for s := range c.sessions.Range {
+		for _, a := range s.(*session).attempts() {
+			if !found || a.assigned.Before(assigned) {
+				assigned = a.assigned
+				found = true
+			}
+		}
+	}
+	return assigned, found
+}
