@@ -238,6 +238,11 @@ type leaderView struct {
 
 func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
 	m, err := r.cfg.Status(ctx, base)
+	if _, known := r.pathTo(hostOf(base)); !known && connect.CodeOf(err) == connect.CodeUnauthenticated {
+		// The rejection does not say whether there is a proxy. One that buffers requests would hold a
+		// stream back, and the caller would never see that its credentials are the problem.
+		r.notePath(base, true)
+	}
 	if err != nil {
 		return leaderView{url: url, err: err}
 	}
