@@ -30,7 +30,7 @@ jobs:
           - python conformance dotnet bullmq sidekiq openapi peers
           - proxies dashboard agent shop
           - requests queues keys functions
-          - faults restored simulation operator unfixed procedures secret
+          - faults restored simulation operator unfixed procedures secret membership
     steps:
       - uses: actions/checkout@v5
         with:
