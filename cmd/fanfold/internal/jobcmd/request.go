@@ -67,7 +67,7 @@ func printReply(ctx context.Context, a *cli.App, client *apiclient.Client, names
 		case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return exit.With(exit.WaitOver, "", errors.New("timed out waiting for the reply; the job keeps the request"))
 		case err != nil:
-			return err
+			return waitFailed(err, "the job keeps the request, so send it again only if it has a key, and with that key")
 		}
 		switch res.GetState() {
 		case "PENDING":

@@ -174,21 +174,8 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 		return a.Printer().Message(result, func(rows *output.Rows) { rows.Add(result.GetId()) })
 	}
 	fmt.Fprintln(a.Err, "job", result.GetId())
-	return noteJobContinues(awaitJob(ctx, a, client, f.namespace, result.GetId()), f.namespace, result.GetId())
-}
-
-// noteJobContinues adds the next step to the error of a wait whose credentials were rejected after the
-// submission. Repeating the command with a new token would run the job twice.
-func noteJobContinues(err error, namespace, id string) error {
-	if code, _ := exit.Of(err); code != exit.Denied {
-		return err
-	}
-	command := "fanfold job result " + id + " --wait"
-	if namespace != "" && namespace != "default" {
-		command += " --namespace " + namespace
-	}
-	hint := "the job continues, so do not submit it again; with valid credentials, run `" + command + "`"
-	return exit.With(exit.Denied, hint, err)
+	err = awaitJob(ctx, a, client, f.namespace, result.GetId())
+	return waitFailed(err, jobContinues(f.namespace, result.GetId()))
 }
 
 // options returns the job's options, or nil if it has none.
