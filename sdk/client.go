@@ -99,7 +99,6 @@ type Client struct {
 	awaits    *awaiter
 	feeds     follow.Feeds
 	polls     streams.Polls
-	sessions  sync.Map // the keys are the *session of each running worker
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
 	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client

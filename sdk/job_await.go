@@ -168,12 +168,21 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
 	}
 	id = strings.ToUpper(id) // responses use upper case
-	w := &waiter{done: make(chan struct{}), inHandler: ctx.Value(attemptKey{}) != nil}
+	defer awaiting(ctx, id)()
+	result, err := a.wait(ctx, id, ctx.Value(attemptKey{}) != nil)
+	if errors.Is(err, ErrDenied) && calledByHandler() {
+		return a.wait(ctx, id, true)
+	}
+	return result, err
+}
+
+// wait is await for a valid ID.
+func (a *awaiter) wait(ctx context.Context, id string, inHandler bool) (*apiv1.JobResult, error) {
+	w := &waiter{done: make(chan struct{}), inHandler: inHandler}
 	w.began = time.Now()
 	w.deadline, _ = ctx.Deadline()
 	w.schedule(w.began)
 	a.add(id, w)
-	defer awaiting(ctx, id)()
 	select {
 	case <-w.done:
 		return w.result, w.err

@@ -3,6 +3,8 @@ package sdk
 import (
 	"errors"
 	"fmt"
+	"reflect"
+	"runtime"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -16,6 +18,9 @@ import (
 // replace a certificate, and for a node that is behind to learn of a new token.
 const deniedTimeout = 30 * time.Second
 
+// rejectionLogEvery is how often a lasting rejection is logged again. A handler may wait for hours.
+const rejectionLogEvery = time.Minute
+
 // rejection is the last error of an awaiter's stream that a retry is unlikely to change. It is reset
 // when a node accepts the stream.
 type rejection struct {
@@ -25,6 +30,7 @@ type rejection struct {
 	// deniedSince is when the cluster began to reject the credentials. It is zero if that was
 	// interrupted.
 	deniedSince time.Time
+	loggedAt    time.Time
 }
 
 // isCurrent reports whether the rejection still holds. An old one does not: nobody has been waiting
@@ -39,11 +45,11 @@ func (r *rejection) isInterruptedBy(node string, err error) bool {
 	return responded || (node == r.node && !errors.Is(err, wire.ErrSilent))
 }
 
-// noteFailure records why the stream has ended. It logs a new rejection, and ends the waits that have
+// noteFailure records why the stream has ended. It logs a rejection, and ends the waits that have
 // been denied for too long.
 func (a *awaiter) noteFailure(node string, v verdict) {
-	isNew, deniedFor := a.recordFailure(node, v)
-	if isNew {
+	log, deniedFor := a.recordFailure(node, v)
+	if log {
 		a.client.log.Warn("the wait for a job was rejected, and is retried; the job continues", "error", v.err)
 	}
 	if deniedFor >= deniedTimeout {
@@ -51,7 +57,7 @@ func (a *awaiter) noteFailure(node string, v verdict) {
 	}
 }
 
-func (a *awaiter) recordFailure(node string, v verdict) (isNewRejection bool, deniedFor time.Duration) {
+func (a *awaiter) recordFailure(node string, v verdict) (log bool, deniedFor time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := &a.rejection
@@ -61,18 +67,24 @@ func (a *awaiter) recordFailure(node string, v verdict) (isNewRejection bool, de
 		}
 		return false, 0
 	}
-	isNewRejection = !r.isCurrent()
+	if !r.isCurrent() {
+		*r = rejection{}
+	}
 	r.err = v.err
 	r.at = time.Now()
 	r.node = node
+	if r.at.Sub(r.loggedAt) >= rejectionLogEvery {
+		r.loggedAt = r.at
+		log = true
+	}
 	if !isDenied(v.err) { // such as the 401 of a proxy, which may be its own outage
 		r.deniedSince = time.Time{}
-		return isNewRejection, 0
+		return log, 0
 	}
-	if isNewRejection || r.deniedSince.IsZero() {
+	if r.deniedSince.IsZero() {
 		r.deniedSince = r.at
 	}
-	return isNewRejection, r.at.Sub(r.deniedSince)
+	return log, r.at.Sub(r.deniedSince)
 }
 
 // noteAccepted forgets the last rejection. Precondition: mu is held.
@@ -84,15 +96,10 @@ func (a *awaiter) noteAccepted() {
 }
 
 // failDenied ends the waits that began at least deniedTimeout ago. It spares handlers, whose error
-// would fail their task and start compensations while the awaited job runs. A handler may wait with
-// another context than its own, so a wait is also spared while an older task of this client runs.
+// would fail their task and start compensations while the awaited job runs.
 func (a *awaiter) failDenied(cause error) {
 	err := fmt.Errorf("%w; the job continues, so do not submit it again, but await it with valid credentials", cause)
-	oldestTask, hasTasks := a.client.oldestTask()
-	isDue := func(w *waiter) bool {
-		mayBeHandler := w.inHandler || (hasTasks && !oldestTask.After(w.began))
-		return !mayBeHandler && time.Since(w.began) >= deniedTimeout
-	}
+	isDue := func(w *waiter) bool { return !w.inHandler && time.Since(w.began) >= deniedTimeout }
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id := range a.waiting {
@@ -100,15 +107,23 @@ func (a *awaiter) failDenied(cause error) {
 	}
 }
 
-// oldestTask returns when the oldest unfinished task of the client's workers was assigned.
-func (c *Client) oldestTask() (assigned time.Time, found bool) {
-	for s := range c.sessions.Range {
-		for _, a := range s.(*session).attempts() {
-			if !found || a.assigned.Before(assigned) {
-				assigned = a.assigned
-				found = true
-			}
+// maxHandlerDepth limits the stack frames between a handler and its Await that calledByHandler sees.
+const maxHandlerDepth = 1024
+
+// calledByHandler reports whether the current goroutine is running a handler. The context usually
+// shows that, but a handler may wait with another one, such as context.Background. It is too slow to
+// call for every wait.
+func calledByHandler() bool {
+	runsHandlers := runtime.FuncForPC(reflect.ValueOf((*attempt).do).Pointer()).Name()
+	callers := make([]uintptr, maxHandlerDepth)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	for {
+		frame, more := frames.Next()
+		if frame.Function == runsHandlers {
+			return true
+		}
+		if !more {
+			return false
 		}
 	}
-	return assigned, found
 }

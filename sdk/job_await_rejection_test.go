@@ -175,3 +175,26 @@ func TestAwait_EachWaitOutlastsARejectionForItself(t *testing.T) {
 		}
 	})
 }
+
+// One client serves a worker and the rest of its program.
+func TestAwait_BesideARunningHandlerEnds(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		admin, secret := requireTokens(t, c)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) {
+			cfg.Token = "wrong"
+			cfg.WorkerToken = secret
+		})
+		shared := make(chan *sdk.Client)
+		busy := sdk.NewTask("busy", func(ctx context.Context, _ int) (int, error) {
+			shared <- sdk.ClientOf(ctx)
+			<-ctx.Done()
+			return 0, ctx.Err()
+		})
+		c.StartWorker(sdk.WorkerConfig{}, busy)
+		job, err := busy.Submit(t.Context(), admin, 0)
+		check(t, err)
+		_, err = busy.Attach(<-shared, job.ID()).Await(within(t, time.Minute))
+		wantEqual(t, errors.Is(err, sdk.ErrDenied), true)
+		check(t, job.Cancel(t.Context(), ""))
+	})
+}

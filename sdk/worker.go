@@ -247,8 +247,6 @@ func (w *Worker) Run(ctx context.Context) error {
 func (w *Worker) serve(ctx context.Context) error {
 	s := newSession(ctx, w)
 	w.session.Store(s)
-	w.app.sessions.Store(s, nil)
-	defer w.app.sessions.Delete(s)
 	defer w.startChores(ctx)()
 	defer w.parked.Close()
 	if err := s.run(ctx); err != nil {

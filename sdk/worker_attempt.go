@@ -25,12 +25,11 @@ func (f fence) String() string      { return fmt.Sprintf("%d.%d", f.index, f.pos
 
 // attempt is one run of a task's handler.
 type attempt struct {
-	session  *session
-	msg      *apiv1.Assignment
-	fence    fence
-	assigned time.Time // when the worker received it
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
+	session *session
+	msg     *apiv1.Assignment
+	fence   fence
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
 	// reported is set by whoever reports the attempt first: the handler's goroutine or the drain.
 	reported atomic.Bool
 	// settled is set when the handler has returned, or when it is too late for its result to count.

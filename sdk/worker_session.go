@@ -152,7 +152,6 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 	if s.beatsPaused {
 		s.wakeUp()
 	}
-	now := time.Now()
 	for _, m := range assignments {
 		f := fenceOf(m.Fence)
 		switch {
@@ -162,7 +161,7 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 				s.post(f.after(i), unstarted(f.after(i).proto(), taskAfter(m.Task, i)))
 			}
 		default:
-			a := &attempt{session: s, msg: m, fence: f, assigned: now}
+			a := &attempt{session: s, msg: m, fence: f}
 			a.ctx, a.cancel = context.WithCancelCause(context.WithValue(s.base, attemptKey{}, a))
 			if len(m.Items) > 0 {
 				a.batch = newItemBatch(a)
