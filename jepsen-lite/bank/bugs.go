@@ -105,6 +105,12 @@ var Bugs = []Bug{
 		Workload: "signals", Nemeses: []string{"kill-leader"}, Caught: []string{"S11"}},
 	{Name: "pauseends", Law: 16, About: "a paused job resumes when another task becomes ready",
 		Workload: "rounds", Nemeses: []string{"kill-worker"}, Caught: []string{"S12"}},
+	{Name: "deafrelay", Law: 66, About: "after a change of leader, a follower's relay discards awaited job IDs",
+		Workload: "submit", Nemeses: []string{"transfer-idle"}, Caught: []string{"L7"}},
+	{Name: "nokeepalive", Law: 66, About: "Await does not notice that its connection has gone silent",
+		Workload: "submit", Nemeses: []string{"silence-one"}, Caught: []string{"L7"}},
+	{Name: "removaldenies", Law: 66, About: "the calls that a removed node forwards are denied",
+		Workload: "submit", Nemeses: []string{"remove-node"}, Caught: []string{"L7"}},
 }
 
 // Find returns the bugs with the given names, or all bugs if names is empty.
