@@ -145,10 +145,8 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 			}
 		}
 	}
-	if tier == "nightly" {
-		cells = append(cells, observed()...) // last, so that a seed keeps its choices for the others
-	}
-	return cells, left, err
+	// These come last, so that a seed keeps its choices for the others.
+	return append(cells, observed(tier)...), left, err
 }
 
 // One in secureOneIn cells uses TLS and tokens. The smoke tier lists its secure cells explicitly.
@@ -285,17 +283,21 @@ func dedicated() (cells []Cell) {
 	return cells
 }
 
-// observed runs each nemesis that is aimed at the long-lived clients: with clients on every route,
-// the same with TLS, and with the workers behind a load balancer too.
-func observed() (cells []Cell) {
-	for _, n := range nemesis.All() {
-		if !n.Observed {
-			continue
-		}
-		c := Cell{Workload: "submit", Nemeses: []string{n.Name}, LogStore: "wal"}
-		cells = append(cells, c, proxied(c))
-		if !n.Secure {
-			cells = append(cells, secure(c))
+// observed returns a tier's cells for the nemeses that are aimed at the long-lived clients. The
+// nightly tier runs each with clients on every route, behind a load balancer, and with TLS.
+func observed(tier string) (cells []Cell) {
+	with := func(nemeses ...string) Cell { return Cell{Workload: "submit", Nemeses: nemeses, LogStore: "wal"} }
+	switch tier {
+	case "smoke": // silence-one takes longer than a run of this tier
+		cells = append(cells, secure(with("transfer-idle", "remove-node")))
+	case "nightly":
+		for _, n := range nemesis.All() {
+			if n.Observed {
+				cells = append(cells, with(n.Name), proxied(with(n.Name)))
+			}
+			if n.Observed && !n.Secure {
+				cells = append(cells, secure(with(n.Name)))
+			}
 		}
 	}
 	return cells

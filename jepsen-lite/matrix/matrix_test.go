@@ -282,13 +282,13 @@ func TestWithHistory_UpgradesNeedTheirOlderProgram(t *testing.T) {
 }
 
 // If these faults were drawn with the others, every seed would choose other cells than it did.
-func TestCells_TheFaultsOfLongLivedClientsComeLastInTheNightlyTier(t *testing.T) {
+func TestCells_TheFaultsOfLongLivedClientsComeLast(t *testing.T) {
 	aimed := func(c Cell) bool {
 		return slices.ContainsFunc(c.Nemeses, func(name string) bool {
 			return slices.Contains([]string{"remove-node", "silence-one", "transfer-idle"}, name)
 		})
 	}
-	for tier, want := range map[string]int{"nightly": 8, "random": 0} {
+	for tier, want := range map[string]int{"smoke": 1, "nightly": 8, "random": 0} {
 		cells, _, err := Cells(tier, 1)
 		if err != nil {
 			t.Fatal(err)
