@@ -60,7 +60,7 @@ func Conclude(r Run) Conclusion {
 		c.Result, c.Sentence = Inconclusive, strings.Join(r.Invalid, "; ")
 	default:
 		c.Result, c.Sentence = Passed, fmt.Sprintf("none of the %d rules that this run checked was violated", checked)
-		if program, _, _ := strings.Cut(r.Again, " run "); len(r.Faults) == 0 {
+		if program, _, _ := strings.Cut(r.Again, " run --workload "); len(r.Faults) == 0 {
 			c.Sentence += fmt.Sprintf(", but NO FAULT WAS INJECTED; to test failover, use `%s run --workload %s --nemesis kill-leader,kill-worker`",
 				program, r.Workload)
 		}
