@@ -6,20 +6,22 @@ Short calls run in the loop's executor. Waiting for a result holds no thread of 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Iterable, Sequence
 from typing import Any, Generic, Literal, overload
 
 from ._client import Client
-from ._errors import JobError
+from ._errors import Error, JobError
 from ._failures import is_verdict
 from ._graph import Workflow
 from ._job import Job, JobStatus, T
+from ._obstacles import Obstacles
 from ._registered import Registered
 from ._results import inline_result, wait_over
 from ._submission import Unit
 from ._task import HasTask, In, Out, Task
 from ._values import Span, millis
-from ._waiter import waiter_of
+from ._waiter import JobResult, waiter_of
 
 
 class AsyncJob(Generic[T]):
@@ -53,19 +55,27 @@ class AsyncJob(Generic[T]):
         seconds = None if timeout is None else millis(timeout, "timeout") / 1000
         if seconds == 0:
             return await asyncio.to_thread(self._job.result, 0)
-        clock = asyncio.get_running_loop().time
-        began = clock()
-        # The cluster's answers carry the ID in upper case.
-        with waiter_of(self._job._client).watch(self.id.upper()) as future:
-            try:
-                result = await asyncio.wait_for(asyncio.wrap_future(future), seconds)
-            except asyncio.TimeoutError:
-                raise wait_over(self.id) from None
+        end = None if seconds is None else time.monotonic() + seconds
+        try:
+            result = await asyncio.wait_for(self._outcome(), seconds)
+        except asyncio.TimeoutError:
+            raise wait_over(self.id) from None
         # Each of these takes further calls.
         if result.keys() & {"large", "undo", "refused"} or is_verdict(result.get("error", {})):
-            left = None if seconds is None else max(0.001, began + seconds - clock())
+            left = None if end is None else max(0.001, end - time.monotonic())
             return await asyncio.to_thread(self._job.result, left)
         return self._job._typed(inline_result(self.id, result, self._job._parse))
+
+    async def _outcome(self) -> JobResult:
+        obstacles = Obstacles(self.id, None)  # the caller enforces the timeout
+        while True:
+            # The cluster's answers carry the ID in upper case.
+            with waiter_of(self._job._client).watch(self.id.upper()) as future:
+                try:
+                    return await asyncio.wrap_future(future)
+                except Error as e:
+                    pause = obstacles.pause_after(e)
+            await asyncio.sleep(pause)
 
     async def status(self) -> JobStatus:
         return await asyncio.to_thread(self._job.status)

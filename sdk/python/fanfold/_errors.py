@@ -22,6 +22,7 @@ class Error(Exception):
     code = ""
     bulk: BulkProgress | None = None  # set on an error that interrupted Client.submit_many
     _unrouted = False  # the response was a 404 that no node has written
+    _route_lost = False  # a proxy has responded in place of a cluster that was reached before
     _subcode = ""  # see has_subcode
 
     def __init__(self, message: str, code: str = "", retry_after: float = 0.0) -> None:
@@ -132,7 +133,7 @@ class JobError(Error):
         # The type, or if a child job has failed, that of the error which failed the child.
         self.cause = str(error.get("cause") or self.type)
         self.details: Any = json.loads(error.get("details") or "null")  # of a declared error
-        # The compensation's state: UNDONE, STUCK, UNDOING if the wait timed out, or "" for none.
+        # The compensation's state: UNDONE, STUCK, UNDOING if not known yet, or "" for none.
         self.undo = ""
         at = f" at step {self.step}" if self.step else ""
         super().__init__(f"job {job} {self._how}{at}: {self.message}")
@@ -204,6 +205,11 @@ _UNKNOWN_KINDS: dict[type[Error], type[OutcomeUnknown]] = {
 def is_verdict(error: Error) -> bool:
     """Whether a node's error judges the request itself, and so holds for its earlier tries too."""
     return type(error) in (Invalid, Conflict, Exists, NotFound)
+
+
+def is_denial(error: Error) -> bool:
+    """Whether a node has rejected the credentials, which says nothing about the job."""
+    return error.code in ("UNAUTHENTICATED", "FORBIDDEN")
 
 
 def after_unknown(method: str, error: Error) -> OutcomeUnknown:

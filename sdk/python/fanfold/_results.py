@@ -8,17 +8,20 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ._context import Stopped
 from ._errors import (
     Error,
     JobCanceled,
     JobError,
     JobFailed,
     NotEnded,
+    NotFound,
     Unavailable,
     WaitOver,
     WaitUnavailable,
 )
 from ._failures import causes, is_verdict
+from ._obstacles import Obstacles
 from ._values import Span, millis, value_of
 from ._wire import TRY_TIMEOUT
 
@@ -68,6 +71,7 @@ def wait_over(job: str) -> WaitOver:
 
 def _persist(job: str, end: float | None, call: Callable[[], T]) -> T:
     """Repeats a read until `end`: the caller's timeout counts, not that of a single call."""
+    obstacles = Obstacles(job, end)
     while True:
         try:
             return call()
@@ -78,6 +82,8 @@ def _persist(job: str, end: float | None, call: Callable[[], T]) -> T:
                 ) from e
             _log.warning("still waiting for job %s; the cluster is unavailable: %s", job, e)
             time.sleep(0.1)
+        except Error as e:
+            time.sleep(obstacles.pause_after(e))
 
 
 def _wait(client: Client, job: str, end: float | None, once: bool = False) -> dict[str, Any]:
@@ -107,15 +113,24 @@ def _compensation(client: Client, job: str, undo: dict[str, Any], end: float | N
     while undo.get("state") == "UNDOING":
         try:
             by = _wait(client, undo["id"], end)
-        except Error:
+            if by["job"]["state"] != "SUCCESS":
+                return "STUCK"
+            following = _latest_compensation(client, job, end)
+        except Stopped:  # concerns the task that is waiting, not the job
+            raise
+        except Error:  # the outcome is unknown: a further compensation may still fail
             break
-        if by["job"]["state"] != "SUCCESS":
-            return "STUCK"
-        try:
-            following = client._read("GetJob", {"id": job})["job"].get("undo")
-        except Error:  # it was purged meanwhile
-            following = None
         if not following or following.get("id") == undo["id"]:
             return "UNDONE"
         undo = following
     return str(undo.get("state", ""))
+
+
+def _latest_compensation(client: Client, job: str, end: float | None) -> dict[str, Any]:
+    """It is empty if the job was purged meanwhile."""
+    try:
+        answer = _persist(job, end, lambda: client._read("GetJob", {"id": job}))
+    except NotFound:
+        return {}
+    undo: dict[str, Any] = answer["job"].get("undo", {})
+    return undo

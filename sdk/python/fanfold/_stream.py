@@ -15,7 +15,7 @@ from typing import Any, cast
 from urllib.parse import urlsplit
 
 from ._errors import is_interruption
-from ._wire import SERVICE, TRY_TIMEOUT, Lost, Nodes, envelope, refused, refused_by
+from ._wire import SERVICE, TRY_TIMEOUT, Lost, Nodes, envelope, refused_by
 
 _MESSAGE_MAX = 64 << 20
 _FIRST_RESPONSE = 1.0  # a proxy that takes longer is assumed to buffer the request
@@ -105,6 +105,7 @@ class Stream:
             headers["Fanfold-Keep-Alive"] = "1"
             self._io.silent_for = _FIRST_RESPONSE
         self._kept_alive = False
+        self._nodes, self._node = nodes, node
         lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         self._head = (
             f"POST {url.path}{SERVICE}{method} HTTP/1.1\r\nHost: {url.netloc}\r\n"
@@ -134,7 +135,8 @@ class Stream:
                 answer = http.client.HTTPResponse(cast(socket.socket, self._io), method="POST")
                 answer.begin()
                 if answer.status != 200:
-                    raise refused(answer.status, answer.getheader("Retry-After") or "", answer.read(64 << 10))
+                    after = answer.getheader("Retry-After") or ""
+                    raise self._nodes.refused(self._node, answer.status, after, answer.read(64 << 10))
                 self._answer, self._kept_alive = answer, "Fanfold-Keep-Alive" in answer.headers
             flags, size = struct.unpack(">BI", self._exactly(5))
             if size > _MESSAGE_MAX:

@@ -16,6 +16,7 @@ from typing import Any
 
 from ._client import Client
 from ._errors import Error, has_subcode
+from ._obstacles import RETRY_PAUSE, describe
 from ._stream import Stream
 from ._wire import TRY_TIMEOUT, Lost, Refused
 
@@ -79,7 +80,10 @@ class Waiter:
                 node, proxied = self._nodes.survey(node, 0.0)
                 (self._poll if proxied else self._read)(node)
             except Refused as e:
-                if not e.passing:
+                if e.error._route_lost:
+                    trouble = Error(describe(e.error))
+                    time.sleep(RETRY_PAUSE)
+                elif not e.passing:
                     self._fail_all(e.error)
                 elif has_subcode(e.error, "NODE_REMOVED"):  # the certificate may be the client's
                     trouble = e

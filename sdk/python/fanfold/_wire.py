@@ -18,7 +18,7 @@ from typing import Any, Optional, Union
 from urllib.parse import urlsplit
 
 from ._certs import Folder, target
-from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_verdict, refusal
+from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_denial, is_verdict, refusal
 from ._routes import Routes
 from ._warnings import warn_of_late_jobs, warn_once
 
@@ -32,6 +32,8 @@ _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
 # By status: the codes that a node may send without an ErrorInfo.
 _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
+# The URLs that have worked. It is shared, because a task may create a client just to wait for a job.
+_reached: set[str] = set()
 
 
 class Refused(Exception):
@@ -270,8 +272,19 @@ class Nodes:
             conn.close()
             raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))
         if res.status != 200:
-            raise refused(res.status, res.getheader("Retry-After") or "", answer)
+            raise self.refused(node, res.status, res.getheader("Retry-After") or "", answer)
+        _reached.add(node)
         return answer
+
+    def refused(self, node: str, status: int, after: str, body: bytes) -> Refused:
+        """The error of a response. It notes a proxy's own error on a route that has worked, which waits outlast."""
+        e = refused(status, after, body)
+        # A gateway's JSON can have a code too, but a node uses these statuses only for denials.
+        from_proxy = e.error.code == "HTTP" or (status in (401, 403) and not e.passing and not is_denial(e.error))
+        if from_proxy and not _reached.isdisjoint(self._given):
+            e.error._route_lost = True
+            self.leave(node)
+        return e
 
     def call(self, method: str, message: dict[str, Any], timeout: float, *, wait: float = 0.0, changes: bool = True) -> dict[str, Any]:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
