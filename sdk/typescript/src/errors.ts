@@ -9,6 +9,8 @@ export class FanfoldError extends Error {
   declare jobId?: string;
   /** @internal With NOT_LEADER: the leader's address. */
   leader = "";
+  /** @internal A proxy has responded in place of a cluster that was reached before. */
+  declare routeLost?: boolean;
 
   constructor(readonly code: string, message: string, options?: ErrorOptions) {
     super(message, options);

@@ -1,11 +1,15 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { after, type Duration, millis, waitMillis } from "./duration";
 import { FanfoldError, JobCanceled, JobFailed } from "./errors";
 import { checkText, only, optional } from "./options";
 import { parse } from "./values";
 import type { Api } from "./wire/api";
 import { download } from "./wire/blobs";
-import { asFanfoldError, errorOf, isTransient } from "./wire/connect";
+import { asFanfoldError, errorOf, isDenial, isTransient } from "./wire/connect";
 import type { JobResult } from "./wire/messages";
+import { Attempt, currentAttempt } from "./worker/attempt";
+
+const retryPause = 1000; // after a rejected token or a proxy's error
 
 export interface JobStatus {
   /** A job is RUNNING from its creation on, also while it waits. */
@@ -83,15 +87,35 @@ export class Job<Out = unknown> {
     const timeout = optional(options.timeout, millis, "timeout");
     signal?.throwIfAborted();
     const { waiter } = this.#api;
+    const attempt = currentAttempt.getStore();
     const cleanUp: (() => void)[] = [];
     let waiting = true;
     try {
       return await new Promise<Out>((resolve, reject) => {
-        const finish = (result: JobResult): void => void this.#valueOf(result, () => waiting).then(resolve, reject);
         const patient = timeout !== undefined || signal !== undefined;
-        cleanUp.push(waiter.watch(this.id.toUpperCase(), (outcome) => (outcome instanceof Error ? reject(outcome) : finish(outcome)), patient));
+        let denial: FanfoldError | undefined;
+        let release: () => void; // ends the current watch, or the pause before the next one
+        const watch = (): void => {
+          release = waiter.watch(this.id.toUpperCase(), receive, patient);
+        };
+        const receive = (outcome: JobResult | FanfoldError): void => {
+          if (!(outcome instanceof Error)) {
+            this.#valueOf(outcome, attempt, () => waiting).then(resolve, reject);
+            return;
+          }
+          const reason = this.#reasonToEnd(outcome, attempt);
+          if (reason) return reject(reason);
+          denial = outcome;
+          release();
+          release = after(retryPause, watch);
+        };
+        watch();
+        cleanUp.push(() => release());
         if (timeout !== undefined) {
-          const why = (): string => (waiter.outage ? `; the last error was: ${waiter.outage.message}` : "");
+          const why = (): string => {
+            const last = waiter.outage ?? denial;
+            return last ? `; the last error was: ${last.message}` : "";
+          };
           cleanUp.push(after(timeout, () => reject(new FanfoldError("NOT_ENDED", `job ${this.id} has no result after ${timeout} ms${why()}`))));
         }
         if (signal) {
@@ -106,8 +130,31 @@ export class Job<Out = unknown> {
     }
   }
 
-  async #valueOf({ state, result, large, error, refused }: JobResult, waiting: () => boolean): Promise<Out> {
-    if (refused) throw errorOf(refused);
+  /**
+   * Returns what a wait throws after a permanent error, or else logs that it continues. A handler
+   * outlasts a denial, because its retry would submit the job a second time.
+   */
+  #reasonToEnd(error: FanfoldError, attempt: Attempt | undefined): Error | undefined {
+    if (!error.routeLost && !isDenial(error.code)) return error;
+    if (attempt && !Attempt.hasEnded(attempt)) {
+      const stopped = Attempt.stopReason(attempt);
+      if (stopped) return stopped;
+    } else if (!error.routeLost) {
+      return this.#withAdvice(error);
+    }
+    this.#api.notes.log(`still waiting for jobs, which continue: ${error.message}`);
+    return undefined;
+  }
+
+  /** Returns a copy, because the waits of a client share one error. */
+  #withAdvice(denial: FanfoldError): FanfoldError {
+    const advice = "so do not submit it again, but wait for it with valid credentials";
+    return new FanfoldError(denial.code, `${denial.message}; job ${this.id} continues, ${advice}`, { cause: denial });
+  }
+
+  async #valueOf(outcome: JobResult, attempt: Attempt | undefined, waiting: () => boolean): Promise<Out> {
+    const { state, result, large, error, refused } = outcome;
+    if (refused) throw isDenial(refused.code) ? this.#withAdvice(errorOf(refused)) : errorOf(refused);
     if (state === "CANCELED") throw new JobCanceled(this.id, error?.message ?? "");
     if (state !== "SUCCESS") {
       const { type = "", message = "", stack = "", step = "", details, cause } = error ?? {};
@@ -117,7 +164,12 @@ export class Job<Out = unknown> {
       try {
         return parse(await download(this.#api.nodes, this.id, { result: true }, this.#api.deadline())) as Out;
       } catch (thrown) {
-        if (!isTransient(asFanfoldError(thrown).code) || !waiting()) throw thrown;
+        if (!waiting()) throw thrown;
+        const failure = asFanfoldError(thrown);
+        if (isTransient(failure.code)) continue;
+        const reason = this.#reasonToEnd(failure, attempt);
+        if (reason) throw reason;
+        await sleep(retryPause);
       }
     }
     return parse(result) as Out;

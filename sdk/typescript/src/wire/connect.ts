@@ -16,6 +16,17 @@ export function isVerdict(code: string): boolean {
   return ["INVALID", "CONFLICT", "EXISTS", "NOT_FOUND"].includes(code);
 }
 
+/** Reports whether a node has rejected the credentials, which says nothing about the job. */
+export function isDenial(code: string): boolean {
+  return code === "UNAUTHENTICATED" || code === "FORBIDDEN";
+}
+
+/** Reports whether a proxy has written an error that would otherwise be permanent. */
+export function isFromProxy(status: number | undefined, code: string): boolean {
+  // A gateway's JSON can have a code too, but a node uses these statuses only for denials.
+  return code === "HTTP" || ((status === 401 || status === 403) && !isDenial(code) && !isTransient(code));
+}
+
 /**
  * A leader up to release 0.8 rejects the removed node that has forwarded a call. The caller is not
  * at fault, nothing was done, and another node will serve it.

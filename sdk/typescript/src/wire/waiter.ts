@@ -84,12 +84,13 @@ export class Waiter {
       } catch (thrown) {
         if (this.#listeners.size === 0) break;
         const error = asFanfoldError(thrown);
-        if (!isTransient(error.code)) {
+        if (!isTransient(error.code) && !error.routeLost) {
           for (const id of [...this.#listeners.keys()]) this.#deliver(id, error);
           continue;
         }
         // If the certificate is the client's own, no node will serve it, and the wait must not be silent.
-        if (error instanceof NodeRemoved) this.notes.log(`still waiting for jobs: ${error.message}`);
+        // Nor may a proxy's error be, which only its operator can fix.
+        if (error instanceof NodeRemoved || error.routeLost) this.notes.log(`still waiting for jobs: ${error.message}`);
         if (!this.outage) tries = 0;
         this.outage = error;
         for (const [listener, started] of this.#impatient) {

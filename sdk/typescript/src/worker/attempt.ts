@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { format } from "node:util";
 import { now } from "../duration";
 import type { Stopped } from "../errors";
@@ -12,6 +13,9 @@ export interface Host {
   shared: Shared;
   post(message: ToSession): void;
 }
+
+/** The attempt whose handler has started the current code. That code may outlive the attempt. */
+export const currentAttempt = new AsyncLocalStorage<Attempt>();
 
 /** One run of a handler, and its context. What most handlers never use is created on demand. */
 export class Attempt implements Context {
@@ -59,6 +63,15 @@ export class Attempt implements Context {
   /** Marks the handler as finished, and returns why it was told to stop, if it was. */
   static end(attempt: Attempt): Stopped | undefined {
     attempt.#ended = true;
+    return attempt.#stopped;
+  }
+
+  static hasEnded(attempt: Attempt): boolean {
+    return attempt.#ended;
+  }
+
+  /** Returns why the handler was told to stop, without counting as a use of its signal. */
+  static stopReason(attempt: Attempt): Stopped | undefined {
     return attempt.#stopped;
   }
 

@@ -4,7 +4,7 @@ import { type StopKind, Stopped } from "../errors";
 import type { Handler } from "../task";
 import { parse, stringify } from "../values";
 import type { Assignment, Failure } from "../wire/messages";
-import { Attempt, type Host } from "./attempt";
+import { Attempt, currentAttempt, type Host } from "./attempt";
 import type { Context } from "./context";
 import { failureOf } from "./failure";
 import { type Outcome, type Ticket, unstarted } from "./protocol";
@@ -165,7 +165,7 @@ export class Runner {
     try {
       context.input = parse(assignment.input);
       assignment.input = "";
-      return this.handlers.get(assignment.kind)!(context.input, context);
+      return currentAttempt.run(context, this.handlers.get(assignment.kind)!, context.input, context);
     } catch (thrown) {
       return Promise.reject(thrown as Error);
     }
