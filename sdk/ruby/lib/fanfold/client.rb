@@ -53,6 +53,8 @@ module Fanfold
 
         id = JobResult.retry_of(value)
         return value unless id
+      rescue Error => e
+        outlast(id, e)
       end
     end
 
@@ -74,6 +76,22 @@ module Fanfold
     private
 
     def env(name) = ENV.fetch("FANFOLD_#{name}", "").then { |value| value unless value.empty? }
+
+    # Pauses after an error of a wait, or raises what ends the wait. A handler outlasts a rejected
+    # token, because its retry would submit the job a second time.
+    def outlast(id, error)
+      denied = %w[UNAUTHENTICATED FORBIDDEN].include?(error.code)
+      raise error unless denied || @connection.route_lost?(error)
+
+      attempt = Fanfold.current
+      if denied && !attempt
+        advice = "job #{id} continues, so do not submit it again, but wait for it with valid credentials"
+        raise Error.new(error.code, "#{error.message}; #{advice}", status: error.status)
+      end
+      attempt&.check!
+      Warnings.once("still waiting for jobs, which continue: #{error.message}")
+      sleep(1)
+    end
 
     def post(method, request)
       raise Error.new("INVALID", "#{method.inspect} is not a method of the API") unless method.match?(/\A\w+\z/)

@@ -30,6 +30,16 @@ module Fanfold
       @lock = Mutex.new
       @idle = []
       @pid = Process.pid
+      @reached = false
+    end
+
+    # Whether a proxy has responded in place of a cluster that was reached before.
+    def route_lost?(error)
+      return false if !@reached || error.transient?
+      return true if error.code == "HTTP" || error.status.to_i >= 502
+
+      # A gateway's JSON can have a code too, but a node has only these for these statuses.
+      [401, 403, 404].include?(error.status) && !%w[UNAUTHENTICATED FORBIDDEN NOT_FOUND].include?(error.code)
     end
 
     # Repeats the block while it fails temporarily, for up to that many seconds.
@@ -59,6 +69,7 @@ module Fanfold
       raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i
 
       decoded = JSON.parse(response.body, max_nesting: false)
+      @reached = true
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]
     rescue Error => e
