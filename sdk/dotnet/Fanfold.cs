@@ -71,6 +71,10 @@ public sealed class FanfoldException(string code, string message, Exception? inn
     /// <summary>With OUTCOME_UNKNOWN from EnqueueAsync: the key with which to repeat the call.</summary>
     public string? JobKey { get; internal init; }
     internal bool Transient => Code is "NO_LEADER" or "NOT_LEADER" or "OUTCOME_UNKNOWN" or "OVERLOADED";
+    internal bool Denied => Code is "UNAUTHENTICATED" or "FORBIDDEN";
+    // For a wait: a proxy has responded. Its JSON can have a code too, but not the one that a node has for the status.
+    internal bool RouteLost => !Transient &&
+        (Code == "HTTP" || Status >= 502 || (Status is 401 or 403 or 404 && !Denied && Code != "NOT_FOUND"));
     // For a worker's requests: it is none of a node's rejections. A proxy's JSON can have a code too.
     internal bool FromProxy => Status is 404 or >= 502 ||
         (Status != 409 && Code is not ("INVALID" or "UNAUTHENTICATED" or "FORBIDDEN" or "TOO_LARGE" or "INTERNAL"));
@@ -113,6 +117,9 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
     }
 
     internal bool HasToken { get; private set; }
+    // The attempt whose handler has started the current code. That code may outlive the attempt.
+    internal static AsyncLocal<JobContext?> Current { get; } = new();
+    internal bool Ended { get; set; }
 
     /// <summary>Reports progress. It may be called at any rate: the worker sends the latest once a second.</summary>
     public void Progress(long done, long total = 0, string? note = null)
@@ -269,8 +276,15 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         var path = $"/v1/jobs/{Uri.EscapeDataString(id)}/result?waitMs=2000&namespace={Uri.EscapeDataString(options.Namespace)}";
         while (true)
         {
-            var result = await SendAsync(path, null, cancel);
-            if (result.ValueKind != JsonValueKind.Undefined) return values.Read<T>(result);
+            try
+            {
+                var result = await SendAsync(path, null, cancel);
+                if (result.ValueKind != JsonValueKind.Undefined) return values.Read<T>(result);
+            }
+            catch (FanfoldException e) when (e.Denied || (e.RouteLost && nodes.Reached))
+            {
+                await OutlastAsync(id, e, cancel);
+            }
         }
     }
 
@@ -279,6 +293,23 @@ public sealed class FanfoldClient(FanfoldOptions options, ILogger<FanfoldClient>
         SendAsync("/fanfold.v1.Fanfold/" + Uri.EscapeDataString(method), request, cancel);
 
     public void Dispose() => nodes.Dispose();
+
+    // Pauses after a rejected token or a proxy's error, or throws what ends the wait. A handler
+    // outlasts both, because its retry would enqueue the job a second time.
+    private Task OutlastAsync(string id, FanfoldException error, CancellationToken cancel)
+    {
+        if (JobContext.Current.Value is { Ended: false } attempt)
+        {
+            if (attempt.Stopped != StopReason.None) throw new OperationCanceledException(error.Message, error);
+        }
+        else if (error.Denied)
+        {
+            var advice = $"job {id} continues, so do not submit it again, but wait for it with valid credentials";
+            throw new FanfoldException(error.Code, $"{error.Message}; {advice}", error) { Status = error.Status };
+        }
+        warnings.Once($"Still waiting for jobs, which continue: {error.Message}");
+        return Task.Delay(TimeSpan.FromSeconds(1), cancel);
+    }
 
     // The node chooses the job's ID, so after a lost response only its key is known.
     private async Task<JsonElement> SubmitAsync(string key, object request, CancellationToken cancel)
@@ -511,6 +542,9 @@ internal sealed class Connection : IDisposable
         reserved.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
     }
 
+    // A request has succeeded, so an error that is not a node's comes from a proxy that may recover.
+    internal bool Reached { get; private set; }
+
     internal static long Millis(TimeSpan span) => (long)Math.Max(0, Math.Ceiling(span.TotalMilliseconds));
 
     internal static byte[] Encode(object value) => JsonSerializer.SerializeToUtf8Bytes(value, Wire);
@@ -536,7 +570,9 @@ internal sealed class Connection : IDisposable
             var node = Volatile.Read(ref current);
             try
             {
-                return await TryAsync(nodes[node] + path, body, blocking, cancel);
+                var response = await TryAsync(nodes[node] + path, body, blocking, cancel);
+                Reached = true;
+                return response;
             }
             catch (FanfoldException e)
             {
@@ -900,6 +936,7 @@ internal sealed class Worker(
 
     private async Task<object> AttemptAsync(Assignment task, JobContext context)
     {
+        JobContext.Current.Value = context;
         try
         {
             await using var scope = scopes.CreateAsyncScope();
@@ -926,6 +963,10 @@ internal sealed class Worker(
             if (own?.RetryAfter is { } delay) error["retryAfterMs"] = Math.Max(1, Connection.Millis(delay));
             if (own?.Details is { } details) error["details"] = details;
             return new { task.Lease, error };
+        }
+        finally
+        {
+            context.Ended = true;
         }
     }
 

@@ -38,6 +38,42 @@ internal static class ClientTests
         await Check.Fails("HTTP", app.Jobs.EnqueueAsync(new JobType<int>("t"), 0));
     }
 
+    public static async Task AWaitOutlastsAProxyAndInAHandlerADenial(App app)
+    {
+        var denied = Results.Json(new { code = "UNAUTHENTICATED", message = "revoked" }, statusCode: 401);
+        var unrouted = Results.Json(new { code = "NO_ROUTE" }, statusCode: 404);
+        Queue<IResult> script = new();
+        var builder = WebApplication.CreateSlimBuilder();
+        builder.Logging.ClearProviders();
+        await using var proxy = builder.Build();
+        proxy.Urls.Add("http://127.0.0.1:0");
+        proxy.MapGet("/v1/jobs/J/result", () => script.TryDequeue(out var next) ? next : denied);
+        await proxy.StartAsync();
+        using var client = new FanfoldClient(new FanfoldOptions { Address = proxy.Urls.Single() });
+        Task<int> Wait(params IResult[] responses)
+        {
+            script = new(responses);
+            return client.ResultAsync<int>("J");
+        }
+
+        await Check.Fails("HTTP", Wait(Results.NotFound()));
+        Check.Equal(7, await Wait(Results.Accepted(), Results.Unauthorized(), unrouted, Results.Json(7)));
+        var outside = Wait(denied);
+        await Check.Fails("UNAUTHENTICATED", outside);
+        Check.Equal(true, outside.Exception!.InnerException!.Message.Contains("do not submit it again"));
+
+        Task<int>? endless = null;
+        var once = app.Handle<int, int>(new("once", Attempts: 1), (_, _) => Wait(denied, Results.Json(7)));
+        var forever = app.Handle<int, int>(new("forever", Attempts: 1), (_, _) => endless = Wait());
+        await app.StartAsync();
+        Check.Equal(7, await app.Jobs.ResultAsync<int>(await app.Jobs.EnqueueAsync(once, 0)));
+        var id = await app.Jobs.EnqueueAsync(forever, 0);
+        await Check.Eventually(() => endless is not null);
+        await app.Jobs.CancelAsync(id);
+        await Check.Eventually(() => endless!.IsCompleted);
+        Check.Equal(true, endless!.IsCanceled);
+    }
+
     public static async Task EveryOverlapPolicyReachesTheSchedule(App app)
     {
         List<string?> stored = [];
