@@ -38,7 +38,7 @@ func TestFeatures_DoNotUseMachineFields(t *testing.T) {
 				uses = append(uses, viaVariable.FindAllString(function, -1)...)
 			}
 			if len(uses) > 0 {
-				t.Errorf("%s uses %q: use or add a method in kernel/access.go", name, uses)
+				t.Errorf("%s uses %q: use or add a method in access.go or env_access.go of package txn", name, uses)
 			}
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // maxAuditedDefaults is the length at which an audit event stops listing tasks.
@@ -20,7 +19,7 @@ const maxAuditedDefaults = 1024
 // auditDefaults adds an audit event for a command that has changed task defaults, if it is a
 // worker's and names its caller. Workers announce their defaults at every start, so only the state
 // machine knows whether there is anything to record.
-func auditDefaults(t *kernel.Tx, c *fsmpb.Command, session uint64, before *txn.Declarations) {
+func auditDefaults(t *txn.Tx, c *fsmpb.Command, session uint64, before *txn.Declarations) {
 	announcement := cmp.Or(c.GetOpenSession().GetAnnounce(), c.GetAnnounce())
 	by, s := announcement.GetBy(), t.M.Session(session)
 	if by == nil || s == nil || !t.Since(meta.VersionScopedDefaults) {
@@ -43,7 +42,7 @@ func auditDefaults(t *kernel.Tx, c *fsmpb.Command, session uint64, before *txn.D
 	if len(announcement.Scope) > 0 {
 		what += fmt.Sprintf(" scope=%.200s", strings.Join(announcement.Scope, ","))
 	}
-	audit.In(t).Note(&fsmpb.Deed{
+	audit.Note(t, &fsmpb.Deed{
 		Who: by.Who, Certificate: by.Certificate, From: by.From, Call: by.Call, Namespace: s.Namespace, What: what + tasks.String(),
 	})
 }

@@ -39,9 +39,9 @@
 //
 // For tests, fsmtest drives a machine, and golden pins the bytes of records.
 //
-// A new feature is a package under internal. Its functions take a *txn.Tx, or a *kernel.Tx if they
-// call other features. It adds a line to each of the three lists that it needs, and its key tags
-// and timer kinds to package record.
+// A new feature is a package under internal. Like those of every feature, its functions take a
+// *txn.Tx. It adds a line to each of the three lists that it needs, and its key tags and timer
+// kinds to package record. A compat.go holds released names that no other code uses.
 //
 // There are three kinds of failure. A [Refusal] rejects a command, identically on every replica. A
 // fault of this node, such as a damaged disk, is an error from Apply, and the process must stop. A

@@ -41,12 +41,14 @@ type features struct{}
 
 // Admit decides whether a well-formed submission creates a job, before anything is stored. If done
 // is true, a is the final answer and no job is created.
-func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool) {
-	if r := submit.AdmitPartition(t.Core(), c, o); r != nil {
+func (features) Admit(
+	t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin,
+) (a txn.Answer, done bool) {
+	if r := submit.AdmitPartition(t, c, o); r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
 	if o.Unique != nil && t.Since(meta.VersionQueueRules) {
-		from = unique.In(t).Origin(c, o.Unique, from)
+		from = unique.Origin(t, c, o.Unique, from)
 	}
 	r := checkQuotas(t, c, o, from)
 	var useExemption func(record.JobID)
@@ -58,28 +60,27 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 	if r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
-	if r := submit.CheckTimes(t.Core(), c, o); r != nil {
+	if r := submit.CheckTimes(t, c, o); r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
 	if r := journal.MayFork(t, c.Namespace, o); r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
-	if r := manage.MayReplace(t.Core(), c.Namespace, o); r != nil {
+	if r := manage.MayReplace(t, c.Namespace, o); r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
 	if len(o.Batch) > 0 {
-		if r := batches.In(t).MayJoin(c, o.Batch); r != nil {
+		if r := batches.MayJoin(t, c, o.Batch); r != nil {
 			return txn.Answer{Refusal: r}, true
 		}
 	}
 	if o.Unique != nil { // Last, because it may cancel the job that holds the key.
-		if r := unique.In(t).Check(c, o); r != nil {
+		if r := unique.CheckOptions(t, c, o); r != nil {
 			return txn.Answer{Refusal: r}, true
 		}
-		batches.In(t).Joining(o.Batch)
-		keys := unique.Tx{Tx: t, Superseding: batches.In(t).Supersede}
-		if a, done := keys.Admit(id, c, o.Unique); done {
-			batches.In(t).Joining(nil)
+		batches.Joining(t, o.Batch)
+		if a, done := unique.Admit(t, id, c, o.Unique, batches.Supersede); done {
+			batches.Joining(t, nil)
 			return a, true
 		}
 	}
@@ -90,42 +91,42 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 }
 
 // checkQuotas applies the quotas of the cluster, the queue and the namespace to a submission.
-func checkQuotas(t *kernel.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *Refusal {
+func checkQuotas(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *Refusal {
 	if from != txn.FromCluster {
-		if r := queues.In(t).OverBudget(c, from); r != nil {
+		if r := queues.OverBudget(t, c, from); r != nil {
 			return r
 		}
 	}
-	return namespaces.In(t).Admit(c, o, from)
+	return namespaces.Admit(t, c, o, from)
 }
 
 // JobCreated is called when a job has its record and has not started yet.
-func (features) JobCreated(t *kernel.Tx, j *job.Job) {
+func (features) JobCreated(t *txn.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
-		unique.In(t).JobCreated(j)
+		unique.JobCreated(t, j)
 	}
 	if len(j.Opts.Batch) > 0 {
-		batches.In(t).JobCreated(j)
+		batches.JobCreated(t, j)
 	}
 	if j.Opts.Unique != nil {
-		batches.In(t).Inherit(j)
+		batches.Inherit(t, j)
 	}
 	if len(j.Opts.UndoOf) > 0 {
-		unique.In(t).CompensationRuns(j)
+		unique.CompensationRuns(t, j)
 	}
-	if replaced := manage.RecordFork(t.Core(), j); replaced != nil {
-		dead.In(t).EndUndone(replaced)
+	if replaced := manage.RecordFork(t, j); replaced != nil {
+		dead.EndUndone(t, replaced)
 	}
 	t.TallyIn(j)
 	journal.JobCreated(t, j)
-	stream.JobCreated(t.Core(), j)
-	schedules.In(t).JobRuns(j)
-	workflow.SetJobTimeouts(t.Core(), j)
+	stream.JobCreated(t, j)
+	schedules.JobRuns(t, j)
+	workflow.SetJobTimeouts(t, j)
 }
 
 // JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
 // that a quarantine can skip the one that panics.
-func (features) JobEnded(t *kernel.Tx, j *job.Job) {
+func (features) JobEnded(t *txn.Tx, j *job.Job) {
 	if len(j.Plan.Graph.FunctionSteps()) > 0 && t.Notifies(j, "calls") {
 		journal.JobEnded(t, j) // Other children have been canceled by now.
 	}
@@ -133,104 +134,104 @@ func (features) JobEnded(t *kernel.Tx, j *job.Job) {
 		memberSettled(t, j) // First, because the top-level job may succeed below, and must free its key at once.
 	}
 	if t.Notifies(j, "idempotency key") {
-		submit.FreeExpiredKey(t.Core(), j)
+		submit.FreeExpiredKey(t, j)
 	}
 	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
-		unique.In(t).JobEnded(j)
+		unique.JobEnded(t, j)
 	}
 	if len(j.Opts.UndoOf) > 0 && t.Notifies(j, "unique key") {
-		unique.In(t).CompensationEnded(j)
+		unique.CompensationEnded(t, j)
 	}
 	if batches.Member(j) && t.Notifies(j, "batch") {
-		batches.In(t).JobEnded(j)
+		batches.JobEnded(t, j)
 	}
 	if t.Notifies(j, "queue counters") {
-		queues.In(t).JobEnded(j)
+		queues.JobEnded(t, j)
 	}
 	if t.Notifies(j, "schedule") {
-		schedules.In(t).JobEnded(j)
+		schedules.JobEnded(t, j)
 	}
 	if t.Notifies(j, "timeouts") {
-		workflow.ClearJobTimeouts(t.Core(), j)
+		workflow.ClearJobTimeouts(t, j)
 	}
 	if t.Notifies(j, "dead-letter queue") {
-		dead.In(t).JobEnded(j)
+		dead.JobEnded(t, j)
 	}
 	if t.Notifies(j, "webhooks") {
-		webhooks.In(t).JobEnded(j)
+		webhooks.JobEnded(t, j)
 	}
 	if t.Notifies(j, "signals") {
-		signals.In(t).JobEnded(j)
+		signals.JobEnded(t, j)
 	}
 	if t.Notifies(j, "compensation") {
 		if len(j.Opts.UndoOf) > 0 {
-			manage.IndexStuck(t.Core(), j)
+			manage.IndexStuck(t, j)
 		}
-		undo.In(t).JobEnded(j)
+		undo.JobEnded(t, j)
 	}
 	if t.Notifies(j, "parent job") {
-		manage.IndexFailedChild(t.Core(), j)
-		children.In(t).JobEnded(j) // After the others, because it lets the parent job continue.
+		manage.IndexFailedChild(t, j)
+		children.JobEnded(t, j) // After the others, because it lets the parent job continue.
 	}
 	if t.Since(meta.VersionKeepUnsettled) && t.Notifies(j, "queue counters") {
-		queues.In(t).ExemptIfKept(j) // Only now is it known who still needs the job.
+		queues.ExemptIfKept(t, j) // Only now is it known who still needs the job.
 	}
 	t.MeterJobEnd(j)
 }
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
-func (features) JobSettled(t *kernel.Tx, j *job.Job) {
+func (features) JobSettled(t *txn.Tx, j *job.Job) {
 	if !j.HasRetriedMembers(t) {
 		familyIdle(t, j)
 	}
 	memberSettled(t, j)
 	if t.Notifies(j, "parent job") {
-		children.In(t).JobSettled(j)
+		children.JobSettled(t, j)
 		journal.JobSettled(t, j)
 	}
 }
 
 // RaceDecided is called when a race of a running job is over, or when the job continues without
 // tasks that have UndoUncertain.
-func (features) RaceDecided(t *kernel.Tx, j *job.Job) { undo.In(t).RaceDecided(j) }
+func (features) RaceDecided(t *txn.Tx, j *job.Job) { undo.RaceDecided(t, j) }
 
 // LosersPending reports whether a job must wait for those losers or tasks to be compensated.
-func (features) LosersPending(t *kernel.Tx, j *job.Job) bool { return undo.In(t).LosersPending(j) }
+func (features) LosersPending(t *txn.Tx, j *job.Job) bool { return undo.LosersPending(t, j) }
 
 // StepCleared is called when a retry resets a step that waits for a signal or child jobs.
-func (features) StepCleared(t *kernel.Tx, j *job.Job, i uint32) {
-	signals.In(t).StepCleared(j, i)
+func (features) StepCleared(t *txn.Tx, j *job.Job, i uint32) {
+	signals.StepCleared(t, j, i)
 	if j.Plan.Steps[i].Step.Child() {
-		undo.In(t).StepCleared(j, i) // First, because it reads the links to the child jobs.
-		children.In(t).StepCleared(j, i)
+		undo.StepCleared(t, j, i) // First, because it reads the links to the child jobs.
+		children.StepCleared(t, j, i)
 	}
 }
 
 // FunctionRerun is called when a retry is about to run a durable function again.
-func (features) FunctionRerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
+func (features) FunctionRerun(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	journal.Rerun(t, j, i, action)
 	journal.FinishRewind(t, j, i)
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.
-func (features) StepWaits(t *kernel.Tx, j *job.Job, i uint32) {
+func (features) StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
-		undo.In(t).StepWaits(j, i)
+		undo.StepWaits(t, j, i)
 		return
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
 		if j.Opts.Unique != nil && t.Since(meta.VersionQueueRules) {
-			unique.In(t).JobStarted(j) // A job whose work is all in child jobs gets no lease of its own.
+			unique.JobStarted(t, j) // A job whose work is all in child jobs gets no lease of its own.
 		}
-		children.In(t).StepWaits(j, i)
+		children.StepWaits(t, j, i)
 		return
 	}
-	signals.In(t).StepWaits(j, i)
+	signals.StepWaits(t, j, i)
 }
 
 // WaitOver is called when such a wait is abandoned before its value has arrived, and when the step
 // of a durable function finishes.
-func (features) WaitOver(t *kernel.Tx, j *job.Job, i uint32) {
+func (features) WaitOver(t *txn.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Function() {
 		journal.StepEnded(t, j, i)
 		return
@@ -239,112 +240,112 @@ func (features) WaitOver(t *kernel.Tx, j *job.Job, i uint32) {
 		return // The compensation of the child jobs continues by itself.
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
-		children.In(t).WaitOver(j, i)
+		children.WaitOver(t, j, i)
 		return
 	}
-	signals.In(t).WaitOver(j, i)
+	signals.WaitOver(t, j, i)
 }
 
 // WaitJudged is called for a signal wait in the branches of a race that is being decided.
-func (features) WaitJudged(t *kernel.Tx, j *job.Job, i, race uint32, interrupted bool) {
-	signals.In(t).WaitJudged(j, i, race, interrupted)
+func (features) WaitJudged(t *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
+	signals.WaitJudged(t, j, i, race, interrupted)
 }
 
 // Reply is called when a task has answered requests.
-func (features) Reply(t *kernel.Tx, j *job.Job, replies []*fsmpb.Reply) {
-	signals.In(t).Reply(j, replies)
+func (features) Reply(t *txn.Tx, j *job.Job, replies []*fsmpb.Reply) {
+	signals.Reply(t, j, replies)
 }
 
 // FieldMissing is called when a condition tests a field that the result of a step lacks.
-func (features) FieldMissing(t *kernel.Tx, j *job.Job, i uint32, field string) {
-	tasklog.In(t).FieldMissing(j, i, field)
+func (features) FieldMissing(t *txn.Tx, j *job.Job, i uint32, field string) {
+	tasklog.FieldMissing(t, j, i, field)
 }
 
 // RunEnded is called before a job that continues as new drops the data of its run.
-func (features) RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
+func (features) RunEnded(t *txn.Tx, j *job.Job) (consumed bool) {
 	if j.Plan.Graph.Parental() {
-		children.In(t).JobPurged(j) // The links to the child jobs are part of the run's data.
+		children.JobPurged(t, j) // The links to the child jobs are part of the run's data.
 	}
-	tasklog.In(t).RunEnded(j)
-	stream.RunEnded(t.Core(), j)
+	tasklog.RunEnded(t, j)
+	stream.RunEnded(t, j)
 	consumed = journal.RunEnded(t, j)
-	return signals.In(t).RunEnded(j) || consumed
+	return signals.RunEnded(t, j) || consumed
 }
 
 // JobGranted is called when a task of a job is leased.
-func (features) JobGranted(t *kernel.Tx, j *job.Job) {
+func (features) JobGranted(t *txn.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
-		unique.In(t).JobStarted(j)
+		unique.JobStarted(t, j)
 	}
 }
 
 // PeekSignals returns the buffered signals that go with the grant of a function.
-func (features) PeekSignals(t *kernel.Tx, j *job.Job, limit int) []job.BufferedSignal {
-	return signals.In(t).Peek(j, limit)
+func (features) PeekSignals(t *txn.Tx, j *job.Job, limit int) []job.BufferedSignal {
+	return signals.Peek(t, j, limit)
 }
 
 // TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
-func (features) TaskDead(t *kernel.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
-	webhooks.In(t).TaskDead(j, ref, tk, e)
+func (features) TaskDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
+	webhooks.TaskDead(t, j, ref, tk, e)
 }
 
 // JobReopened is called when RetryJob makes an ended job run again, before it starts.
-func (features) JobReopened(t *kernel.Tx, j *job.Job) {
+func (features) JobReopened(t *txn.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
-		unique.In(t).JobReopened(j)
+		unique.JobReopened(t, j)
 	}
 	if len(j.Opts.UndoOf) > 0 {
-		unique.In(t).CompensationRuns(j)
+		unique.CompensationRuns(t, j)
 	}
 	if batches.Member(j) {
-		batches.In(t).JobReopened(j)
+		batches.JobReopened(t, j)
 	}
 	t.TallyIn(j)
-	stream.JobReopened(t.Core(), j)
-	schedules.In(t).JobRuns(j)
-	undo.In(t).JobReopened(j)
-	workflow.SetJobTimeouts(t.Core(), j)
+	stream.JobReopened(t, j)
+	schedules.JobRuns(t, j)
+	undo.JobReopened(t, j)
+	workflow.SetJobTimeouts(t, j)
 }
 
 // EndUndone is called before a finished job is purged or retried, while it still has its end time.
-func (features) EndUndone(t *kernel.Tx, j *job.Job) {
-	submit.StoreOutcomeInKey(t.Core(), j)
-	queues.In(t).EndUndone(j)
-	dead.In(t).EndUndone(j)
-	uncertain.Unindex(t.Core(), j)
+func (features) EndUndone(t *txn.Tx, j *job.Job) {
+	submit.StoreOutcomeInKey(t, j)
+	queues.EndUndone(t, j)
+	dead.EndUndone(t, j)
+	uncertain.Unindex(t, j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.
-func (features) JobPurged(t *kernel.Tx, j *job.Job) {
-	undo.In(t).JobPurged(j)
+func (features) JobPurged(t *txn.Tx, j *job.Job) {
+	undo.JobPurged(t, j)
 	if j.HasRetriedMembers(t) {
 		familyIdle(t, j) // Nothing is left that could hold the key for them.
 	}
-	signals.In(t).JobPurged(j)
-	schedules.In(t).JobPurged(j)
+	signals.JobPurged(t, j)
+	schedules.JobPurged(t, j)
 	if j.Plan.Graph.Parental() {
-		children.In(t).JobPurged(j)
+		children.JobPurged(t, j)
 	}
 }
 
 // JobDue is called when a job's start time has come. It returns true if the job must still wait,
 // for the holder of its unique key or for the job that it compensates.
-func (features) JobDue(t *kernel.Tx, j *job.Job) (held bool) {
-	return j.Opts.Unique != nil && unique.In(t).JobDue(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobDue(j)
+func (features) JobDue(t *txn.Tx, j *job.Job) (held bool) {
+	return j.Opts.Unique != nil && unique.JobDue(t, j) || len(j.Opts.UndoOf) > 0 && undo.JobDue(t, j)
 }
 
 // JobHeld reports whether a job is waiting for one of the reasons of JobDue.
-func (features) JobHeld(t *kernel.Tx, j *job.Job) bool {
-	return j.Opts.Unique != nil && unique.In(t).JobHeld(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobHeld(j)
+func (features) JobHeld(t *txn.Tx, j *job.Job) bool {
+	return j.Opts.Unique != nil && unique.JobHeld(t, j) || len(j.Opts.UndoOf) > 0 && undo.JobHeld(t, j)
 }
 
 // AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.
-func (features) AtQuota(t *kernel.Tx, namespace string) bool {
-	return queues.In(t).ClusterAtQuota() || namespaces.In(t).AtQuota(namespace)
+func (features) AtQuota(t *txn.Tx, namespace string) bool {
+	return queues.ClusterAtQuota(t) || namespaces.AtQuota(t, namespace)
 }
 
 // WallSetBack is called when an entry's wall time is earlier than that of the previous entry.
-func (features) WallSetBack(t *kernel.Tx) { schedules.In(t).WallSetBack() }
+func (features) WallSetBack(t *txn.Tx) { schedules.WallSetBack(t) }
 
 // Load rebuilds the in-memory state of the features from the store.
 func (features) Load(m *kernel.Machine) {
@@ -357,10 +358,10 @@ func (features) Load(m *kernel.Machine) {
 }
 
 // Flush writes the changes to that in-memory state before a commit.
-func (features) Flush(t *kernel.Tx) {
-	schedules.In(t).Flush()
-	webhooks.In(t).Flush()
-	namespaces.In(t).Flush()
+func (features) Flush(t *txn.Tx) {
+	schedules.Flush(t)
+	webhooks.Flush(t)
+	namespaces.Flush(t)
 }
 
 // CheckJob checks the features' invariants for one job, and reports whether one of them holds it
@@ -393,12 +394,12 @@ func (features) Check(c *kernel.Checker) {
 }
 
 // TimerSubject describes the subject of a timer that belongs to no job, for an incident report.
-func (features) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) string {
+func (features) TimerSubject(t *txn.Tx, d record.Duty, ref record.TaskRef) string {
 	switch d {
 	case record.DutyTick, record.DutyRelease:
-		return schedules.In(t).Describe(schedules.ScheduleID(ref.Job))
+		return schedules.Describe(t, schedules.ScheduleID(ref.Job))
 	case record.DutyNamespace:
-		return namespaces.In(t).Describe(ref.Shard)
+		return namespaces.Describe(t, ref.Shard)
 	case record.DutyBatch:
 		return "batch " + ref.Job.String()
 	case record.DutyRedrive:
@@ -412,25 +413,25 @@ func (features) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) st
 }
 
 // Recount recomputes the job counters that features keep.
-func (features) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
+func (features) Recount(t *txn.Tx) { schedules.Recount(t) }
 
 // Upgraded repairs the state that bugs of earlier versions left behind. from is the previous
 // cluster version.
-func (features) Upgraded(t *kernel.Tx, from uint32) {
-	catalog.Upgraded(t.Core(), from)
+func (features) Upgraded(t *txn.Tx, from uint32) {
+	catalog.Upgraded(t, from)
 	if from < meta.VersionNamespaceIDs && t.Since(meta.VersionNamespaceIDs) {
-		namespaces.In(t).ResumeDeletions()
+		namespaces.ResumeDeletions(t)
 	}
 	if from < meta.VersionFamily && t.Since(meta.VersionFamily) {
-		children.In(t).StartRecount()
+		children.StartRecount(t)
 	}
 	if from < meta.VersionKeepUnsettled && t.Since(meta.VersionKeepUnsettled) {
 		indexStuckAfter(t, record.TaskRef{})
 	}
 	if from < meta.VersionScopedDefaults && t.Since(meta.VersionScopedDefaults) {
-		worker.RecordHomes(t.Core())
+		worker.RecordHomes(t)
 	}
-	if from < meta.VersionEndOnce && t.Since(meta.VersionEndOnce) && (manage.CountersWrapped(t.Core()) || schedules.In(t).Miscounted()) {
-		manage.Repair(t.Core())
+	if from < meta.VersionEndOnce && t.Since(meta.VersionEndOnce) && (manage.CountersWrapped(t) || schedules.Miscounted(t)) {
+		manage.Repair(t)
 	}
 }

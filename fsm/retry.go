@@ -21,8 +21,8 @@ import (
 )
 
 // retryJob is the handler of RetryJob, with the parts that features add.
-func retryJob(t *kernel.Tx, c *fsmpb.RetryJob) txn.Answer {
-	return unique.In(t).RetryJob(c, func() txn.Answer { return journal.RetryJob(t, c) })
+func retryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
+	return unique.RetryJob(t, c, func() txn.Answer { return journal.RetryJob(t, c) })
 }
 
 // admitAgain is the features' rule for every way in which an ended job runs again: a retry, its dry
@@ -55,8 +55,10 @@ func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *jo
 }
 
 // MayReopen applies admitAgain within a transaction.
-func (features) MayReopen(t *kernel.Tx, j *job.Job) *refusal.Refusal {
-	return admitAgain(t, j, schedules.In(t).MayOverlap)
+func (features) MayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	return admitAgain(t, j, func(a manage.Ancestry, top *job.Job) *refusal.Refusal {
+		return schedules.MayOverlap(t, a, top)
+	})
 }
 
 // WouldReopen applies admitAgain to a view, which a reads.
@@ -65,56 +67,56 @@ func (features) WouldReopen(v *kernel.View, a manage.Ancestry, j *job.Job) *refu
 }
 
 // FamilyResumed is called when a member of an idle family is retried alone.
-func (features) FamilyResumed(t *kernel.Tx, top *job.Job) {
+func (features) FamilyResumed(t *txn.Tx, top *job.Job) {
 	if top.Opts.Unique != nil {
-		unique.In(t).FamilyResumed(top)
+		unique.FamilyResumed(t, top)
 	}
-	schedules.In(t).JobRuns(top)
+	schedules.JobRuns(t, top)
 }
 
 // familyIdle releases what a top-level job holds for its family.
-func familyIdle(t *kernel.Tx, top *job.Job) {
+func familyIdle(t *txn.Tx, top *job.Job) {
 	if top.Opts.Unique != nil && t.Notifies(top, "unique key") {
-		unique.Tx{Tx: t, Canceling: canceling}.JobSettled(top)
+		unique.JobSettled(t, top, canceling)
 	}
 	if t.Notifies(top, "schedule") {
-		schedules.In(t).JobSettled(top)
+		schedules.JobSettled(t, top)
 	}
 }
 
-// canceling implements unique.Tx.Canceling.
-func canceling(t *kernel.Tx, id record.JobID, j *job.Job) (runs, mayCancel bool) {
-	if runs, mayCancel = dead.In(t).Canceling(id, j); !runs {
-		runs, mayCancel = batches.In(t).Canceling(id, j)
+// canceling is the unique.CancelCheck of bulk operations and batches.
+func canceling(t *txn.Tx, id record.JobID, j *job.Job) (runs, mayCancel bool) {
+	if runs, mayCancel = dead.Canceling(t, id, j); !runs {
+		runs, mayCancel = batches.Canceling(t, id, j)
 	}
 	// Neither cancels a compensation, so a refund need not wait.
 	return runs, mayCancel && len(j.Opts.UndoOf) == 0
 }
 
 // memberSettled calls familyIdle if j was retried alone and was the last of its family at work.
-func memberSettled(t *kernel.Tx, j *job.Job) {
+func memberSettled(t *txn.Tx, j *job.Job) {
 	if !j.Derived() || !t.Since(meta.VersionFamilyRetry) || !t.Notifies(j, "top-level job") {
 		return
 	}
-	if top := manage.MemberSettled(t.Core(), j); top != nil {
+	if top := manage.MemberSettled(t, j); top != nil {
 		familyIdle(t, top)
 	}
 }
 
 // redriveWaits returns what a redrive has to wait for before it retries a job, or "".
-func redriveWaits(t *kernel.Tx, j *job.Job) string {
+func redriveWaits(t *txn.Tx, j *job.Job) string {
 	top := j
 	if t.Since(meta.VersionFamilyRetry) {
 		top = manage.TopLevel(t, j)
 	}
 	switch {
-	case t.AtQuota(j.Namespace) || queues.In(t).Closed(j):
+	case t.AtQuota(j.Namespace) || queues.Closed(t, j):
 		return "a quota is reached, or its queue is drained"
 	case top != j && top.Active(t):
 		return ""
-	case unique.In(t).HeldByOlder(top):
+	case unique.HeldByOlder(t, top):
 		return "an older job holds its keep-latest key"
-	case schedules.In(t).MayOverlap(t, top) != nil:
+	case schedules.MayOverlap(t, t, top) != nil:
 		return "another job of schedule " + top.Opts.Schedule + " is unfinished"
 	}
 	return ""

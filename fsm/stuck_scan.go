@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,11 +17,11 @@ const (
 
 // indexStuckAfter continues the scan that indexes the compensations that got stuck before
 // VersionKeepUnsettled. Retention keeps them in the meantime, because it reads their own records.
-func indexStuckAfter(t *kernel.Tx, after record.TaskRef) {
-	page := queues.In(t).JobsAfter(after.Job, stuckScanPage)
+func indexStuckAfter(t *txn.Tx, after record.TaskRef) {
+	page := queues.JobsAfter(t, after.Job, stuckScanPage)
 	for _, j := range page {
 		t.SpendJob(j)
-		manage.IndexStuck(t.Core(), j)
+		manage.IndexStuck(t, j)
 	}
 	if len(page) == stuckScanPage {
 		t.Work += stuckScanWork

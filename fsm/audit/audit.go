@@ -1,6 +1,6 @@
 // Package audit (server internals) keeps the audit log: who changed what, when, and from where.
 //
-// Tx.Note stores an event (Deed) in the same log entry as the change that it describes, so neither
+// Note stores an event (Deed) in the same log entry as the change that it describes, so neither
 // exists without the other. View.Deeds lists the events. Each event has a timer that expires it
 // after 400 days, and the oldest is deleted early once there are more than 100,000.
 package audit
@@ -10,12 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
@@ -46,7 +40,7 @@ func Load(m *kernel.Machine) {
 	m.SetFeatureMemory(txn.MemoryAudit, l)
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryAudit).(*memory) }
+func memoryOf(m txn.MemoryOwner) *memory { return m.FeatureMemory(txn.MemoryAudit).(*memory) }
 
 // Check verifies the in-memory count of events, and that every event has an expiry timer.
 func (c Checker) Check() {

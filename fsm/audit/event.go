@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -85,7 +86,7 @@ var eventLimit = eventsMax // a variable so that tests can lower it
 
 // Note adds an event to the audit log. It is called for every command that identifies its caller
 // and was not rejected, in the same entry as that command.
-func (t Tx) Note(by *fsmpb.Deed) {
+func Note(t *txn.Tx, by *fsmpb.Deed) {
 	if !t.Since(meta.VersionAudit) {
 		return
 	}
@@ -104,19 +105,19 @@ func (t Tx) Note(by *fsmpb.Deed) {
 	t.Set(keyEvent(d.Place), d.encode())
 	t.SetTimer(d.dueMS, record.DutyDeed, d.Place.ref())
 	if l.events > eventLimit {
-		t.dropOldest()
+		dropOldest(t)
 	}
 }
 
-func (t Tx) dropOldest() {
+func dropOldest(t *txn.Tx) {
 	var oldest *Deed
 	t.Head([]byte{record.TagDeed}, 1, func(k, b []byte) { oldest = decodeEvent(parseEventKey(k), b) })
 	t.ClearTimer(oldest.dueMS, record.DutyDeed, oldest.Place.ref())
-	t.FireDeed(oldest.Place.ref())
+	FireDeed(t, oldest.Place.ref())
 }
 
 // FireDeed deletes an expired event.
-func (t Tx) FireDeed(ref record.TaskRef) {
+func FireDeed(t *txn.Tx, ref record.TaskRef) {
 	t.Del(append(record.NewKey(record.TagDeed), ref.Job[:12]...))
 	memoryOf(t.M).events--
 }

@@ -36,7 +36,7 @@ func batchesOf(j *job.Job) (ids []record.BatchID) {
 // It returns a, or a refusal.
 //
 // Refusals: those of MayJoin, and TOO_LARGE.
-func (t Tx) Adopt(c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
+func Adopt(t *txn.Tx, c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
 	if !a.Existing || len(c.Options) == 0 || !t.Since(meta.VersionQueueRules) {
 		return a
 	}
@@ -45,40 +45,40 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
 	if err != nil || !ok {
 		return a
 	}
-	b, j := t.batch(id), t.Job(a.Job)
+	b, j := loadBatch(t, id), t.Job(a.Job)
 	if b == nil || j == nil && t.Get(keyMember(id, a.Job)) != nil || j != nil && slices.Contains(batchesOf(j), id) {
 		return a // the batch is gone, or already has the job
 	}
-	if r := t.MayJoin(c, o.Batch); r != nil {
+	if r := MayJoin(t, c, o.Batch); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	state := a.State
 	if j == nil {
-		state = submit.OutcomeOfKey(t.Core(), c.Namespace, c.Key)
-	} else if !t.linkBatch(j, id) {
+		state = submit.OutcomeOfKey(t, c.Namespace, c.Key)
+	} else if !linkBatch(t, j, id) {
 		return txn.Reject(refusal.CodeTooLarge,
 			"%d other batches already wait for job %s, which answers this submission: delete some of them",
 			otherBatchesMax, j.ID)
 	}
-	t.addMember(b, a.Job)
+	addMember(t, b, a.Job)
 	if state.Ended() {
-		t.memberEnded(b, a.Job, state)
+		memberEnded(t, b, a.Job, state)
 	} else {
-		t.setBatch(b)
+		setBatch(t, b)
 	}
 	return a
 }
 
 // linkBatch adds a batch to the job's other batches, and drops those that were deleted. It reports
 // false if the job is at the limit.
-func (t Tx) linkBatch(j *job.Job, id record.BatchID) bool {
+func linkBatch(t *txn.Tx, j *job.Job, id record.BatchID) bool {
 	if slices.Contains(batchesOf(j), id) {
 		return true
 	}
 	var others []string
 	for _, raw := range j.Opts.OtherBatches {
 		t.Spend(txn.KeyCost)
-		if other, ok := record.JobIDOf(raw); ok && t.batch(other) != nil {
+		if other, ok := record.JobIDOf(raw); ok && loadBatch(t, other) != nil {
 			others = append(others, string(raw))
 		}
 	}
@@ -91,13 +91,13 @@ func (t Tx) linkBatch(j *job.Job, id record.BatchID) bool {
 
 // Supersede removes a job that is about to be replaced from its batches. They keep counting it
 // until Inherit adds the replacement, so that none of them can finish in between.
-func (t Tx) Supersede(old *job.Job, by record.JobID) {
+func Supersede(t *txn.Tx, old *job.Job, by record.JobID) {
 	if !t.Since(meta.VersionQueueRules) {
 		return
 	}
-	s := t.submission()
+	s := currentSubmission(t)
 	for _, id := range batchesOf(old) {
-		b, key := t.batch(id), keyMember(id, old.ID)
+		b, key := loadBatch(t, id), keyMember(id, old.ID)
 		if b != nil && b.ending == 0 && !b.state.Ended() && t.Get(key) != nil && len(s.inherited) < otherBatchesMax {
 			t.Del(key)
 			s.successor, s.inherited = by, append(s.inherited, id)
@@ -106,19 +106,19 @@ func (t Tx) Supersede(old *job.Job, by record.JobID) {
 }
 
 // Inherit puts a new job into the batches of the jobs that it has superseded.
-func (t Tx) Inherit(j *job.Job) {
-	s := t.submission()
+func Inherit(t *txn.Tx, j *job.Job) {
+	s := currentSubmission(t)
 	if s.successor != j.ID {
 		return
 	}
 	inherited := s.inherited
 	s.successor, s.inherited = record.JobID{}, nil
 	for _, id := range inherited {
-		b := t.batch(id)
-		t.linkBatch(j, id) // cannot fail: Supersede has applied the limit
-		t.addMember(b, j.ID)
+		b := loadBatch(t, id)
+		linkBatch(t, j, id) // cannot fail: Supersede has applied the limit
+		addMember(t, b, j.ID)
 		b.total--
 		b.live--
-		t.setBatch(b)
+		setBatch(t, b)
 	}
 }

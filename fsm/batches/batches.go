@@ -1,7 +1,7 @@
 // Package batches (server internals) groups jobs into batches, counts how they end, and submits a
 // batch's callbacks as jobs: on the first failure, on completion, and on success.
 //
-// Tx.CreateBatch creates a batch, and a job joins it through its submission options. member.go
+// CreateBatch creates a batch, and a job joins it through its submission options. member.go
 // counts the jobs as they start and end. View.Batch returns a BatchView.
 //
 // A batch's counters always match its member keys, so no job is counted twice. A batch finishes
@@ -10,12 +10,6 @@
 package batches
 
 import "github.com/fanfold/fanfold/fsm/kernel"
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }

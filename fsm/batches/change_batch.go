@@ -19,9 +19,9 @@ const (
 )
 
 // lookupBatch returns the batch with the ID from a command, or nil.
-func (t Tx) lookupBatch(raw []byte) *batch {
+func lookupBatch(t *txn.Tx, raw []byte) *batch {
 	if id, ok := record.JobIDOf(raw); ok {
-		return t.batch(id)
+		return loadBatch(t, id)
 	}
 	return nil
 }
@@ -40,14 +40,14 @@ func unknownBatch(raw []byte) txn.Answer {
 // the batch is not open, CloseBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) CloseBatch(c *fsmpb.CloseBatch) txn.Answer {
-	b := t.lookupBatch(c.Batch)
+func CloseBatch(t *txn.Tx, c *fsmpb.CloseBatch) txn.Answer {
+	b := lookupBatch(t, c.Batch)
 	if b == nil {
 		return unknownBatch(c.Batch)
 	}
 	if b.state == record.BatchOpen {
 		b.state = record.BatchClosed
-		t.advance(b)
+		advance(t, b)
 	}
 	return txn.Answer{Job: b.id, Batch: b.state}
 }
@@ -55,8 +55,8 @@ func (t Tx) CloseBatch(c *fsmpb.CloseBatch) txn.Answer {
 // ReopenBatch reverses CloseBatch, as long as the batch has an unfinished job.
 //
 // Refusals: NOT_FOUND, CONFLICT (the batch has ended or is being canceled).
-func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) txn.Answer {
-	b := t.lookupBatch(c.Batch)
+func ReopenBatch(t *txn.Tx, c *fsmpb.ReopenBatch) txn.Answer {
+	b := lookupBatch(t, c.Batch)
 	switch {
 	case b == nil:
 		return unknownBatch(c.Batch)
@@ -64,7 +64,7 @@ func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) txn.Answer {
 		return txn.Reject(refusal.CodeConflict, "batch %s has ended or is being canceled: create a new one", b.id)
 	}
 	b.state = record.BatchOpen
-	t.setBatch(b)
+	setBatch(t, b)
 	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
@@ -73,42 +73,42 @@ func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) txn.Answer {
 // the batch has ended or is already being canceled, CancelBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) CancelBatch(c *fsmpb.CancelBatch) txn.Answer {
-	b := t.lookupBatch(c.Batch)
+func CancelBatch(t *txn.Tx, c *fsmpb.CancelBatch) txn.Answer {
+	b := lookupBatch(t, c.Batch)
 	if b == nil {
 		return unknownBatch(c.Batch)
 	}
 	if !b.state.Ended() && b.ending == 0 {
-		t.abortBatch(b, record.BatchCanceled, refusal.Truncate(c.Reason, 1024))
-		b = t.batch(b.id)
+		abortBatch(t, b, record.BatchCanceled, refusal.Truncate(c.Reason, 1024))
+		b = loadBatch(t, b.id)
 	}
 	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // abortBatch starts to cancel the jobs of a batch. The argument as is the state in which the batch
 // will end.
-func (t Tx) abortBatch(b *batch, as record.BatchState, reason string) {
+func abortBatch(t *txn.Tx, b *batch, as record.BatchState, reason string) {
 	b.state = record.BatchClosed
 	b.ending = as
 	b.reason = reason
-	t.advance(b)
-	t.sweepBatch(b.id)
+	advance(t, b)
+	sweepBatch(t, b.id)
 }
 
 // Canceling reports whether a batch is canceling its jobs, and whether it has yet to cancel the
 // top-level job of j.
-func (t Tx) Canceling(id record.BatchID, j *job.Job) (runs, mayCancel bool) {
-	b := t.lookupBatch(id[:])
+func Canceling(t *txn.Tx, id record.BatchID, j *job.Job) (runs, mayCancel bool) {
+	b := lookupBatch(t, id[:])
 	if b == nil || b.ending == 0 || b.state.Ended() {
 		return false, false
 	}
-	top := manage.TopLevel(t.Tx, j)
+	top := manage.TopLevel(t, j)
 	return true, !top.State.Ended() && t.Get(keyMember(id, top.ID)) != nil
 }
 
 // sweepBatch cancels the next unfinished jobs of a batch that was canceled or has expired.
-func (t Tx) sweepBatch(id record.BatchID) {
-	b := t.batch(id)
+func sweepBatch(t *txn.Tx, id record.BatchID) {
+	b := loadBatch(t, id)
 	if b.state.Ended() {
 		return
 	}
@@ -127,19 +127,19 @@ func (t Tx) sweepBatch(id record.BatchID) {
 	if b.ending == record.BatchExpired {
 		reason = "batch " + id.String() + " has expired"
 	}
-	t.setBatch(b)
+	setBatch(t, b)
 	for n, member := range live { // ending a job changes the stored batch, so b goes stale
 		if n > 0 && t.Spent() {
-			b = t.batch(id)
+			b = loadBatch(t, id)
 			b.cursor = live[n-1]
-			t.setBatch(b)
+			setBatch(t, b)
 			return
 		}
 		if j := t.Job(member); j != nil && !j.State.Ended() {
-			manage.MarkCancellation(t.Core(), j, id)
+			manage.MarkCancellation(t, j, id)
 			j.Reason = refusal.Truncate(reason, 1024)
-			workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
-			workflow.End(t.Core(), j, record.JobCanceled)
+			workflow.CancelUnfinished(t, j, "JOB_CANCELED")
+			workflow.End(t, j, record.JobCanceled)
 		}
 	}
 }
@@ -148,20 +148,20 @@ func (t Tx) sweepBatch(id record.BatchID) {
 // kept.
 //
 // Refusals: NOT_FOUND, NOT_ENDED.
-func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) txn.Answer {
-	b := t.lookupBatch(c.Batch)
+func PurgeBatch(t *txn.Tx, c *fsmpb.PurgeBatch) txn.Answer {
+	b := lookupBatch(t, c.Batch)
 	switch {
 	case b == nil:
 		return unknownBatch(c.Batch)
 	case !b.state.Ended():
 		return txn.Reject(refusal.CodeNotEnded, "batch %s is %s: cancel it before deleting it", b.id, b.state)
 	}
-	t.deleteBatch(b)
+	deleteBatch(t, b)
 	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // deleteBatch deletes the next member keys of a batch, and the batch itself once none is left.
-func (t Tx) deleteBatch(b *batch) {
+func deleteBatch(t *txn.Tx, b *batch) {
 	b.deleting = true
 	var keys [][]byte
 	t.Head(keyMembers(b.id), ForgetMax, func(k, _ []byte) {
@@ -172,7 +172,7 @@ func (t Tx) deleteBatch(b *batch) {
 		t.Spend(txn.KeyCost)
 	}
 	if len(keys) == ForgetMax {
-		t.setBatch(b)
+		setBatch(t, b)
 		return
 	}
 	if b.due != 0 {
@@ -184,22 +184,22 @@ func (t Tx) deleteBatch(b *batch) {
 
 // FireBatch handles a batch's timer: it retries callbacks, and expires, cancels or deletes the
 // batch.
-func (t Tx) FireBatch(id record.BatchID) {
+func FireBatch(t *txn.Tx, id record.BatchID) {
 	b := decodeBatch(id, t.MustGet(keyBatch(id)))
 	b.due = 0
 	if b.deleting {
-		t.deleteBatch(b)
+		deleteBatch(t, b)
 		return
 	}
-	t.advance(b)
+	advance(t, b)
 	switch {
 	case b.state.Ended() && b.finishedMS+b.retainMS <= t.Now:
-		t.deleteBatch(b)
+		deleteBatch(t, b)
 	case b.state.Ended():
 	case b.ending != 0:
-		t.sweepBatch(id)
+		sweepBatch(t, id)
 	case b.expiresMS != 0 && b.expiresMS <= t.Now:
-		t.abortBatch(b, record.BatchExpired, "")
+		abortBatch(t, b, record.BatchExpired, "")
 	}
 }
 
@@ -207,7 +207,7 @@ func (t Tx) FireBatch(id record.BatchID) {
 // of a namespace. It returns the ID at which to continue, or zero at the end, and the number of the
 // namespace's batches that it found. A batch with unfinished jobs or many members needs several
 // calls.
-func (t Tx) RemoveSome(namespace string, after record.BatchID, limit int) (next record.BatchID, found int) {
+func RemoveSome(t *txn.Tx, namespace string, after record.BatchID, limit int) (next record.BatchID, found int) {
 	low := keyBatch(after)
 	if !after.IsZero() {
 		low = append(low, 0)
@@ -223,8 +223,8 @@ func (t Tx) RemoveSome(namespace string, after record.BatchID, limit int) (next 
 	})
 	for _, id := range all {
 		t.Spend(4 * txn.KeyCost)
-		t.CancelBatch(&fsmpb.CancelBatch{Batch: id[:], Reason: "its namespace is deleted"})
-		t.PurgeBatch(&fsmpb.PurgeBatch{Batch: id[:]}) // rejected while the batch has an unfinished job
+		CancelBatch(t, &fsmpb.CancelBatch{Batch: id[:], Reason: "its namespace is deleted"})
+		PurgeBatch(t, &fsmpb.PurgeBatch{Batch: id[:]}) // rejected while the batch has an unfinished job
 	}
 	if scanned < limit {
 		next = record.BatchID{}

@@ -27,7 +27,7 @@ const (
 //
 // Refusals: INVALID (ID, names, times, or a callback's graph or data), TOO_LARGE, TYPE_MISMATCH,
 // CONFLICT (the ID belongs to a batch with other settings).
-func (t Tx) CreateBatch(c *fsmpb.CreateBatch) txn.Answer {
+func CreateBatch(t *txn.Tx, c *fsmpb.CreateBatch) txn.Answer {
 	id, ok := record.JobIDOf(c.Batch)
 	switch {
 	case !ok:
@@ -42,13 +42,13 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) txn.Answer {
 	all := [numCallbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
 	settings := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
-		if !t.sameSettings(t.MustGet(keyBatchCallbacks(id)), settings, c) || decodeBatch(id, raw).deleting {
+		if !sameSettings(t, t.MustGet(keyBatchCallbacks(id)), settings, c) || decodeBatch(id, raw).deleting {
 			return txn.Reject(refusal.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
-		return txn.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
+		return txn.Answer{Job: id, Existing: true, Batch: loadBatch(t, id).state}
 	}
 	for _, cb := range all {
-		if r := t.checkCallback(c.Namespace, cb); r != nil {
+		if r := checkCallback(t, c.Namespace, cb); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	}
@@ -64,15 +64,15 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) txn.Answer {
 			b.hasCallbacks |= 1 << i
 		}
 	}
-	t.Set(keyBatchCallbacks(id), t.withCallScopes(settings, all))
-	t.setBatch(b)
+	t.Set(keyBatchCallbacks(id), withCallScopes(t, settings, all))
+	setBatch(t, b)
 	t.Counters().BatchesCreated++
 	return txn.Answer{Job: id, Batch: b.state}
 }
 
 // sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count
 // as equal if they differ only in their types, which the first request may have predated.
-func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
+func sameSettings(t *txn.Tx, stored, settings []byte, c *fsmpb.CreateBatch) bool {
 	if same := bytes.HasPrefix(stored, settings); same || !t.Since(meta.VersionTypedValues) {
 		return same
 	}
@@ -96,7 +96,7 @@ func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
 const graphBytesPerCost = 20
 
 // checkCallback rejects a callback whose job could not be submitted.
-func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *refusal.Refusal {
+func checkCallback(t *txn.Tx, namespace string, cb *fsmpb.BatchCallback) *refusal.Refusal {
 	if cb == nil {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *refusal.Re
 	case cb.RetainMs < 0:
 		return refusal.New(refusal.CodeInvalid, "the retention of a callback is negative")
 	}
-	if r := submit.CheckTaskTypes(t.Core(), g, namespace); r != nil {
+	if r := submit.CheckTaskTypes(t, g, namespace); r != nil {
 		return r
 	}
 	return t.M.CheckNames(namespace, job.QueuesOf(g), job.KindsOf(g))
@@ -138,7 +138,7 @@ func encodeCallbacks(c *fsmpb.CreateBatch, all [numCallbacks]*fsmpb.BatchCallbac
 
 // withCallScopes appends the callbacks' scopes to encoded settings, if any has one. They say who
 // created the batch, so a repeated creation is not compared with them.
-func (t Tx) withCallScopes(settings []byte, all [numCallbacks]*fsmpb.BatchCallback) []byte {
+func withCallScopes(t *txn.Tx, settings []byte, all [numCallbacks]*fsmpb.BatchCallback) []byte {
 	e, scoped := record.Encoder(settings), false
 	for _, cb := range all {
 		e.Uint(uint64(len(cb.GetCallScope())))

@@ -20,12 +20,12 @@ import (
 const batchJobsMax = 10_000_000
 
 // MayJoin rejects a submission if the batch with ID raw does not accept it. It changes nothing.
-func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
+func MayJoin(t *txn.Tx, c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
 	id, ok := record.JobIDOf(raw)
 	if !ok {
 		return refusal.New(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 	}
-	b := t.batch(id)
+	b := loadBatch(t, id)
 	switch {
 	case b == nil || b.namespace != c.Namespace:
 		return unknownBatch(raw).Refusal
@@ -41,7 +41,7 @@ func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
 
 // joining returns the batch to which a job is being submitted. That batch must not finish until the
 // job has joined it, although the new job may replace, and so cancel, its last unfinished member.
-func (t Tx) joining() *record.BatchID { return &t.submission().joining }
+func joining(t *txn.Tx) *record.BatchID { return &currentSubmission(t).joining }
 
 // submission is the in-memory state that lasts from the admission of a job until its creation.
 type submission struct {
@@ -50,11 +50,13 @@ type submission struct {
 	inherited []record.BatchID // the batches of the jobs that it supersedes
 }
 
-func (t Tx) submission() *submission { return t.M.FeatureMemory(txn.MemoryBatches).(*submission) }
+func currentSubmission(t *txn.Tx) *submission {
+	return t.M.FeatureMemory(txn.MemoryBatches).(*submission)
+}
 
 // Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.
-func (t Tx) Joining(batch []byte) {
-	b := t.joining()
+func Joining(t *txn.Tx, batch []byte) {
+	b := joining(t)
 	*b = record.BatchID{}
 	copy(b[:], batch)
 }
@@ -64,15 +66,15 @@ func Load(m *kernel.Machine) { m.SetFeatureMemory(txn.MemoryBatches, new(submiss
 
 // JobCreated adds a new job to its batch. A job that reuses the ID of a purged member takes that
 // member's place.
-func (t Tx) JobCreated(j *job.Job) {
-	t.Joining(nil)
-	b := t.batch(record.BatchID(j.Opts.Batch))
-	t.addMember(b, j.ID)
-	t.setBatch(b)
+func JobCreated(t *txn.Tx, j *job.Job) {
+	Joining(t, nil)
+	b := loadBatch(t, record.BatchID(j.Opts.Batch))
+	addMember(t, b, j.ID)
+	setBatch(t, b)
 }
 
 // addMember counts a job as unfinished.
-func (t Tx) addMember(b *batch, id record.JobID) {
+func addMember(t *txn.Tx, b *batch, id record.JobID) {
 	key := keyMember(b.id, id)
 	switch old := t.Get(key); {
 	case old == nil:
@@ -88,15 +90,15 @@ func (t Tx) addMember(b *batch, id record.JobID) {
 
 // JobEnded counts the end of a job in each of its batches. The member key ensures that it is
 // counted only once.
-func (t Tx) JobEnded(j *job.Job) {
+func JobEnded(t *txn.Tx, j *job.Job) {
 	for _, id := range batchesOf(j) {
-		if b := t.batch(id); b != nil {
-			t.memberEnded(b, j.ID, j.State)
+		if b := loadBatch(t, id); b != nil {
+			memberEnded(t, b, j.ID, j.State)
 		}
 	}
 }
 
-func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
+func memberEnded(t *txn.Tx, b *batch, id record.JobID, state record.JobState) {
 	key := keyMember(b.id, id)
 	if raw := t.Get(key); raw == nil || decodeMember(raw).Ended() {
 		return
@@ -108,7 +110,7 @@ func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
 		b.firstFailed = id
 		b.markDue(onDeath)
 	}
-	t.advance(b)
+	advance(t, b)
 }
 
 // MayReopen rejects the retry of a job if one of its batches is being canceled.
@@ -123,15 +125,15 @@ func MayReopen(r reader, j *job.Job) *refusal.Refusal {
 
 // JobReopened counts a retried job as unfinished again, so a COMPLETE batch returns to CLOSED. A
 // canceled or expired batch keeps its state.
-func (t Tx) JobReopened(j *job.Job) {
+func JobReopened(t *txn.Tx, j *job.Job) {
 	for _, id := range batchesOf(j) {
-		if b := t.batch(id); b != nil {
-			t.memberReopened(b, j)
+		if b := loadBatch(t, id); b != nil {
+			memberReopened(t, b, j)
 		}
 	}
 }
 
-func (t Tx) memberReopened(b *batch, j *job.Job) {
+func memberReopened(t *txn.Tx, b *batch, j *job.Job) {
 	key := keyMember(b.id, j.ID)
 	raw := t.Get(key)
 	if raw == nil || !decodeMember(raw).Ended() {
@@ -146,7 +148,7 @@ func (t Tx) memberReopened(b *batch, j *job.Job) {
 			b.expiresMS = 0 // the batch had finished in time, so it must not expire now
 		}
 	}
-	t.setBatch(b)
+	setBatch(t, b)
 }
 
 func encodeMember(s record.JobState) []byte {
@@ -171,8 +173,8 @@ func (b *batch) markDue(callback int) {
 
 // advance finishes a closed batch that has no unfinished job, submits the callbacks that are due,
 // and stores the batch.
-func (t Tx) advance(b *batch) {
-	if b.state == record.BatchClosed && b.live == 0 && b.id != *t.joining() {
+func advance(t *txn.Tx, b *batch) {
+	if b.state == record.BatchClosed && b.live == 0 && b.id != *joining(t) {
 		b.finishedMS = t.Now
 		b.markDue(onComplete)
 		switch {
@@ -187,26 +189,26 @@ func (t Tx) advance(b *batch) {
 	}
 	for c := range numCallbacks {
 		if b.dueCallbacks&(1<<c) != 0 {
-			t.submitCallback(b, c)
+			submitCallback(t, b, c)
 		}
 	}
-	t.setBatch(b)
+	setBatch(t, b)
 }
 
 // submitCallback submits the job of a callback. That job has no batch and no unique key, so
 // submitting it cannot end another job. If the submission is rejected, for example because its task
 // is in use with other types, the callback stays due and is retried.
-func (t Tx) submitCallback(b *batch, callback int) {
+func submitCallback(t *txn.Tx, b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
 	id := job.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
 	if t.Since(meta.VersionStableIDs) {
-		if stable, ok := submit.StableID(t.Core(), b.id, "batch "+callbackNames[callback]); ok {
+		if stable, ok := submit.StableID(t, b.id, "batch "+callbackNames[callback]); ok {
 			id = stable
 		}
 	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(&fsmpb.JobOptions{CallScope: cb.CallScope})
 	record.Must(err)
-	a := submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
+	a := submit.SubmitJob(t, &fsmpb.SubmitJob{
 		Job: id[:], Namespace: b.namespace, Graph: cb.Graph, RetainMs: cb.RetainMs, Options: options,
 		Input: &fsmpb.Value{Inline: b.callbackInput(callback, cb.Data)},
 	}, txn.FromCluster)

@@ -2,6 +2,7 @@ package batches
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -99,9 +100,9 @@ func decodeBatch(id record.BatchID, raw []byte) *batch {
 	return b
 }
 
-// batch reads a batch, or returns nil if it does not exist. The result is a copy: a caller that
+// loadBatch reads a batch, or returns nil if it does not exist. The result is a copy: a caller that
 // changes it must call setBatch before doing anything that can end a job.
-func (t Tx) batch(id record.BatchID) *batch { return readBatch(t.Tx, id) }
+func loadBatch(t *txn.Tx, id record.BatchID) *batch { return readBatch(t, id) }
 
 // reader reads from a transaction or from a view.
 type reader interface{ Get(key []byte) []byte }
@@ -116,8 +117,8 @@ func readBatch(r reader, id record.BatchID) *batch {
 }
 
 // setBatch stores a batch and reschedules its timer.
-func (t Tx) setBatch(b *batch) {
-	if due := t.nextTimer(b); due != b.due {
+func setBatch(t *txn.Tx, b *batch) {
+	if due := nextTimer(t, b); due != b.due {
 		if b.due != 0 {
 			t.ClearTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id})
 		}
@@ -135,7 +136,7 @@ const CallbackRetryMS = 10_000
 // nextTimer returns when the batch's timer should fire, or 0 if it needs none. A cancellation or
 // deletion continues 1 ms later, after the other timers that are due now; otherwise a large batch
 // would monopolize entry after entry.
-func (t Tx) nextTimer(b *batch) (due int64) {
+func nextTimer(t *txn.Tx, b *batch) (due int64) {
 	now := t.Now
 	switch {
 	case b.deleting, b.ending != 0 && !b.state.Ended():

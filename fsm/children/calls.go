@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -16,16 +17,18 @@ import (
 // NewCallID returns an ID for the child job of a call.
 //
 // Deprecated: Use ChildID, whose result survives a restore.
-func (t Tx) NewCallID(j *job.Job, at record.TaskRef) record.JobID { return t.newID(j, at) }
+func NewCallID(t *txn.Tx, j *job.Job, at record.TaskRef) record.JobID { return newID(t, j, at) }
 
 // CreateCall creates the child job of a call, with the options o.
-func (t Tx) CreateCall(j *job.Job, at record.TaskRef, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+func CreateCall(
+	t *txn.Tx, j *job.Job, at record.TaskRef, id record.JobID, graph, input []byte, o *fsmpb.JobOptions,
+) error {
 	o.Parent, o.ParentStep, o.ParentItem, o.Depth = j.ID[:], at.Step, at.Shard, j.Opts.Depth+1
 	if o.Depth > depthMax {
 		return fmt.Errorf("child jobs are nested %d deep, the maximum: use a loop instead of recursion", depthMax)
 	}
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
-	err := submit.SubmitDerived(t.Core(), j, id, graph, input, o)
+	err := submit.SubmitDerived(t, j, id, graph, input, o)
 	if err != nil {
 		t.Del(record.KeyChild(at))
 	}
@@ -34,16 +37,16 @@ func (t Tx) CreateCall(j *job.Job, at record.TaskRef, id record.JobID, graph, in
 
 // Confine rejects a graph that uses a queue outside a token's scope, and otherwise returns it with
 // its queues filled in.
-func (t Tx) Confine(namespace string, graph []byte, scope []string) ([]byte, error) {
-	return t.applyScope(namespace, graph, scope)
+func Confine(t *txn.Tx, namespace string, graph []byte, scope []string) ([]byte, error) {
+	return applyScope(t, namespace, graph, scope)
 }
 
 // CauseOf returns the error that ended a job that has failed or was canceled.
-func (t Tx) CauseOf(c *job.Job) *fsmpb.Error { return t.rootCause(c) }
+func CauseOf(t *txn.Tx, c *job.Job) *fsmpb.Error { return rootCause(t, c) }
 
 // WriteOffCall records in the link to a call's child that the function has handled its failure. A
 // nil cause removes that record.
-func (t Tx) WriteOffCall(at record.TaskRef, cause *fsmpb.Error) {
+func WriteOffCall(t *txn.Tx, at record.TaskRef, cause *fsmpb.Error) {
 	link := t.Get(record.KeyChild(at))
 	if link == nil {
 		return

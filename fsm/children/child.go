@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -26,17 +27,17 @@ const depthMax = 32
 
 // StepWaits starts a step that runs child jobs. After a retry the step may already have a child.
 // That child is retried if it failed or was compensated, and is otherwise reused.
-func (t Tx) StepWaits(j *job.Job, i uint32) {
+func StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 	ref := j.Ref(i)
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
-		t.startItems(j, i)
+		startItems(t, j, i)
 		return
 	}
 	var err error
-	switch c := workflow.Child(t.Core(), ref); {
+	switch c := workflow.Child(t, ref); {
 	case WrittenOff(t, ref):
-		t.collect(j, i)
-	case c == nil && !t.MayStart(j, 0):
+		collect(t, j, i)
+	case c == nil && !MayStart(t, j, 0):
 		if s := &j.Steps[i]; j.StableIDs && t.Get(record.KeyChild(ref)) != nil { // createChild will not see the purged child
 			s.Epoch = min(s.Epoch+1, job.MaxEpoch)
 			j.Touch(i)
@@ -44,29 +45,29 @@ func (t Tx) StepWaits(j *job.Job, i uint32) {
 		t.Del(record.KeyChild(ref)) // FireMany starts a step that has no link
 		t.HoldTimer(record.DutyMany, ref)
 	case c == nil:
-		err = t.submit(j, i)
-	case t.mustReopen(c):
-		if r := manage.Reopen(t.Core(), c); r != nil {
-			t.failStep(j, i, r.Message)
+		err = submitChild(t, j, i)
+	case mustReopen(t, c):
+		if r := manage.Reopen(t, c); r != nil {
+			failStep(t, j, i, r.Message)
 		}
 	default:
-		t.collect(j, i)
+		collect(t, j, i)
 	}
 	if err != nil {
-		t.failStep(j, i, err.Error())
+		failStep(t, j, i, err.Error())
 	}
 }
 
 // mustReopen reports whether a child has ended without a result that its parent can use.
-func (t Tx) mustReopen(c *job.Job) bool {
-	return c.State.Ended() && (c.State != record.JobSuccess || workflow.Compensated(t.Core(), c))
+func mustReopen(t *txn.Tx, c *job.Job) bool {
+	return c.State.Ended() && (c.State != record.JobSuccess || workflow.Compensated(t, c))
 }
 
-// submit creates the child job of a step that has one child. The graph is the step's own, or for
+// submitChild creates the child job of a step that has one child. The graph is the step's own, or for
 // dag.StepExpand the plan in its input.
-func (t Tx) submit(j *job.Job, i uint32) error {
+func submitChild(t *txn.Tx, j *job.Job, i uint32) error {
 	s := j.Plan.Steps[i].Step
-	input, err := payload.InputDoc(t.Core(), j, i, job.MaxBlob)
+	input, err := payload.InputDoc(t, j, i, job.MaxBlob)
 	if err != nil {
 		return fmt.Errorf(t.StoredText(
 			"cannot read its input: %w",
@@ -83,20 +84,20 @@ func (t Tx) submit(j *job.Job, i uint32) error {
 				return fmt.Errorf("the plan's graph is invalid: %w", err)
 			}
 		}
-		if typed := t.typedGraph(input); typed != nil {
+		if typed := typedGraph(t, input); typed != nil {
 			plan.Graph = typed
 		}
-		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
-		if graph, err = t.applyScope(j.Namespace, graph, s.Options.PlanScope); err != nil {
+		graph, input = withQueue(t, plan.Graph, s.Options.PlanQueue), plan.Input
+		if graph, err = applyScope(t, j.Namespace, graph, s.Options.PlanScope); err != nil {
 			return err
 		}
 	}
-	return t.createChild(j, j.Ref(i), graph, input)
+	return createChild(t, j, j.Ref(i), graph, input)
 }
 
 // typedGraph returns the form of a plan's graph that has Go types, or nil. A plan has both forms,
 // because its worker does not know the cluster's version.
-func (t Tx) typedGraph(doc []byte) []byte {
+func typedGraph(t *txn.Tx, doc []byte) []byte {
 	if !t.Since(meta.VersionTypedValues) {
 		return nil
 	}
@@ -107,7 +108,7 @@ func (t Tx) typedGraph(doc []byte) []byte {
 }
 
 // tooNew reports whether a plan is invalid for the release that some replicas may still run.
-func (t Tx) tooNew(plan []byte) bool {
+func tooNew(t *txn.Tx, plan []byte) bool {
 	if !t.Since(meta.VersionTypedValues) {
 		return dag.Version5Error(plan) != nil
 	}
@@ -119,13 +120,13 @@ func (t Tx) tooNew(plan []byte) bool {
 
 // withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan
 // unchanged, for the submission to reject.
-func (t Tx) withQueue(plan []byte, queue string) []byte {
+func withQueue(t *txn.Tx, plan []byte, queue string) []byte {
 	if queue == "" {
 		return plan
 	}
 	t.Spend(len(plan) / planBytesPerCost)
 	s := dag.Step{Kind: dag.StepJob, Graph: plan}
-	if t.tooNew(plan) || s.InheritQueue(queue) != nil {
+	if tooNew(t, plan) || s.InheritQueue(queue) != nil {
 		return plan
 	}
 	return s.Graph
@@ -133,12 +134,12 @@ func (t Tx) withQueue(plan []byte, queue string) []byte {
 
 // applyScope rejects a plan that uses a queue outside a token's scope, and passes the scope on to
 // nested plans. It returns an invalid plan unchanged, for the submission to reject.
-func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, error) {
+func applyScope(t *txn.Tx, namespace string, plan []byte, scope []string) ([]byte, error) {
 	if scope == nil {
 		return plan, nil
 	}
 	t.Spend(3 * len(plan) / planBytesPerCost)
-	if _, err := dag.Decode(plan); err != nil || t.tooNew(plan) {
+	if _, err := dag.Decode(plan); err != nil || tooNew(t, plan) {
 		return plan, nil
 	}
 	plan, err := dag.PinQueues(plan, t.M.Declarations().In(namespace))
@@ -167,7 +168,7 @@ func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, e
 const planBytesPerCost = 20
 
 // createChild creates the child job of a step or item.
-func (t Tx) createChild(j *job.Job, at record.TaskRef, graph, input []byte) error {
+func createChild(t *txn.Tx, j *job.Job, at record.TaskRef, graph, input []byte) error {
 	key, err := lockOf(&j.Plan.Steps[at.Step].Opts, input)
 	if err != nil {
 		return err
@@ -177,13 +178,13 @@ func (t Tx) createChild(j *job.Job, at record.TaskRef, graph, input []byte) erro
 	if j.StableIDs && j.Round > 0 {
 		replaced = slices.Clone(t.Get(record.KeyChild(at)))
 	}
-	id, depth := t.ChildID(j, at, "child "+string(replaced), at.Shard), j.Opts.Depth+1
+	id, depth := ChildID(t, j, at, "child "+string(replaced), at.Shard), j.Opts.Depth+1
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
 	err = fmt.Errorf(t.StoredText(
 		"child jobs are nested %d deep, the maximum: make the plans less recursive",
 		"jobs lie %d deep in each other, and at most that deep: have fewer of them plan others"), depthMax)
 	if depth <= depthMax {
-		err = submit.SubmitDerived(t.Core(), j, id, graph, input, &fsmpb.JobOptions{
+		err = submit.SubmitDerived(t, j, id, graph, input, &fsmpb.JobOptions{
 			Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth,
 			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS, Unique: key,
 		})
@@ -212,20 +213,20 @@ func lockOf(o *dag.Options, input []byte) (*fsmpb.Unique, error) {
 // MayStart reports whether the disks and the quotas allow a step of j, which has the given number of
 // unfinished children, to start another. A quota always allows the first, because the parent counts
 // toward it too and could otherwise never finish.
-func (t Tx) MayStart(j *job.Job, unfinished uint64) bool {
+func MayStart(t *txn.Tx, j *job.Job, unfinished uint64) bool {
 	return !t.DiskPaused() && (unfinished == 0 || !t.AtQuota(j.Namespace))
 }
 
 // ChildID returns the ID for a new child. Name and path tell it from the other children of its step.
-func (t Tx) ChildID(j *job.Job, at record.TaskRef, name string, path ...uint64) record.JobID {
-	if id, ok := submit.StableIDIn(t.Core(), j, name, append(path, uint64(at.Step), uint64(j.Steps[at.Step].Epoch))...); ok {
+func ChildID(t *txn.Tx, j *job.Job, at record.TaskRef, name string, path ...uint64) record.JobID {
+	if id, ok := submit.StableIDIn(t, j, name, append(path, uint64(at.Step), uint64(j.Steps[at.Step].Epoch))...); ok {
 		return id
 	}
-	return t.newID(j, at)
+	return newID(t, j, at)
 }
 
 // newID returns an ID for a child that cannot have a stable one.
-func (t Tx) newID(j *job.Job, at record.TaskRef) record.JobID {
+func newID(t *txn.Tx, j *job.Job, at record.TaskRef) record.JobID {
 	cause := []string{"child", string(j.ID[:]), strconv.Itoa(int(at.Step)), strconv.Itoa(int(j.Round))}
 	if at.Shard > 0 {
 		cause = append(cause, strconv.FormatUint(at.Shard, 10))
@@ -244,53 +245,53 @@ func waits(j *job.Job, i uint32) bool {
 
 // paused reports whether a job must neither start children nor act on their ends. Resuming it calls
 // FireMany for each step that waits.
-func (t Tx) paused(j *job.Job) bool {
+func paused(t *txn.Tx, j *job.Job) bool {
 	return j.State == record.JobPaused && t.Since(meta.VersionFamily)
 }
 
 // JobEnded reports the end of a child job to its parent.
-func (t Tx) JobEnded(c *job.Job) {
-	switch j, at := workflow.Parent(t.Core(), c); {
+func JobEnded(t *txn.Tx, c *job.Job) {
+	switch j, at := workflow.Parent(t, c); {
 	case j == nil || !waits(j, at.Step):
 	case at.Shard > 0:
-		t.itemEnded(c, j, at)
+		itemEnded(t, c, j, at)
 	default:
-		t.collect(j, at.Step)
+		collect(t, j, at.Step)
 	}
 }
 
 // collect ends a waiting step that has one child, if that child has finished.
-func (t Tx) collect(j *job.Job, i uint32) {
-	if t.paused(j) {
+func collect(t *txn.Tx, j *job.Job, i uint32) {
+	if paused(t, j) {
 		return
 	}
 	ref := j.Ref(i)
-	switch c := workflow.Child(t.Core(), ref); {
+	switch c := workflow.Child(t, ref); {
 	case WrittenOff(t, ref):
 		if c == nil || !job.Unsettled(t, c.ID) {
-			workflow.CompleteWaitWithError(t.Core(), j, i, caughtError(t, ref))
+			workflow.CompleteWaitWithError(t, j, i, caughtError(t, ref))
 		}
 	case c == nil:
-		t.failStep(j, i, "its child job was purged")
+		failStep(t, j, i, "its child job was purged")
 	case !c.State.Ended():
 	case c.State == record.JobSuccess:
-		t.deliver(c, j, i)
+		deliver(t, c, j, i)
 	case j.Plan.Steps[i].Opts.Settled:
-		t.writeOff(c, ref)
-		t.collect(j, i)
+		writeOff(t, c, ref)
+		collect(t, j, i)
 	default:
-		t.failStep(j, i, fmt.Sprintf("job %s %s", c.ID, t.describeEnd(c)))
+		failStep(t, j, i, fmt.Sprintf("job %s %s", c.ID, describeEnd(t, c)))
 	}
 }
 
 // deliver completes step i of job j with the result of its child c.
-func (t Tx) deliver(c, j *job.Job, i uint32) {
-	doc, err := payload.OutputDoc(t.Core(), c)
+func deliver(t *txn.Tx, c, j *job.Job, i uint32) {
+	doc, err := payload.OutputDoc(t, c)
 	if err != nil {
-		t.failStep(j, i, fmt.Sprintf(t.StoredText(
+		failStep(t, j, i, fmt.Sprintf(t.StoredText(
 			"cannot read the result of job %s: %v",
 			"the result of job %s cannot be had: %v"), c.ID, err))
 		return
 	}
-	workflow.CompleteWait(t.Core(), j, i, doc)
+	workflow.CompleteWait(t, j, i, doc)
 }

@@ -2,7 +2,7 @@
 // runs either one child (child.go) or one child for each item of a list (items.go), in which case a
 // Many record tracks its progress.
 //
-// Tx.StepWaits starts the children of a step, and Tx.JobEnded passes a child's outcome to its
+// StepWaits starts the children of a step, and JobEnded passes a child's outcome to its
 // parent. The parent stores a link to each child under record.KeyChild, so that a retry reuses the
 // child instead of creating another. When a step stops waiting, its running children are canceled
 // unless they are detached.
@@ -14,12 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // Checker adds the invariants of child jobs to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }

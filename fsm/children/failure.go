@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -29,8 +30,8 @@ func WrittenOff(r reader, at record.TaskRef) bool {
 	return len(r.Get(record.KeyChild(at))) > len(record.JobID{})
 }
 
-func (t Tx) writeOff(c *job.Job, at record.TaskRef) {
-	cause := t.rootCause(c)
+func writeOff(t *txn.Tx, c *job.Job, at record.TaskRef) {
+	cause := rootCause(t, c)
 	e := record.NewEncoder(8 + len(cause.Type) + len(cause.Message))
 	e.Str(cause.Type)
 	e.Str(cause.Message)
@@ -52,18 +53,18 @@ func caughtError(r reader, at record.TaskRef) *fsmpb.Error {
 }
 
 // rootCause returns the error of the task that failed a job, at whatever depth it ran.
-func (t Tx) rootCause(c *job.Job) *fsmpb.Error {
+func rootCause(t *txn.Tx, c *job.Job) *fsmpb.Error {
 	if c.State == record.JobCanceled {
 		return &fsmpb.Error{Type: errorJobCanceled, Message: fmt.Sprintf("job %s was canceled%s", c.ID, refusal.ReasonSuffix(c.Reason))}
 	}
-	e := lease.JobError(t.Core(), c)
+	e := lease.JobError(t, c)
 	if e.GetType() == errorJobFailed {
 		at := c.Ref(c.FailedAt.Step)
 		if m := ManyOf(t, at); m != nil {
 			at.Shard = m.failedBy
 		}
-		if inner := workflow.Child(t.Core(), at); inner != nil && inner.State.Ended() && inner.State != record.JobSuccess {
-			return t.rootCause(inner)
+		if inner := workflow.Child(t, at); inner != nil && inner.State.Ended() && inner.State != record.JobSuccess {
+			return rootCause(t, inner)
 		}
 	}
 	// An error has a cause only from VersionErrorDetails on. It stands in for a child that was purged.
@@ -71,57 +72,57 @@ func (t Tx) rootCause(c *job.Job) *fsmpb.Error {
 }
 
 // describeEnd describes the end of a child that did not succeed, for the error of its parent.
-func (t Tx) describeEnd(c *job.Job) string {
+func describeEnd(t *txn.Tx, c *job.Job) string {
 	text := fmt.Sprintf("ended as %s%s", c.State, refusal.ReasonSuffix(c.EndReason(c.Plan.Graph)))
 	if t.Since(meta.VersionFamily) && c.State == record.JobFailure && c.Reason == "" {
-		cause := t.rootCause(c)
+		cause := rootCause(t, c)
 		text += refusal.ReasonSuffix(cmp.Or(cause.Message, cause.Type))
 	}
 	return text
 }
 
 // failStep fails a step that runs child jobs, and cancels the children of its items.
-func (t Tx) failStep(j *job.Job, i uint32, why string) {
+func failStep(t *txn.Tx, j *job.Job, i uint32, why string) {
 	e := &fsmpb.Error{Type: errorJobFailed, Message: refusal.Truncate(why, maxErrorBytes)}
-	if c := t.failedChild(j.Ref(i)); c != nil {
-		cause := t.rootCause(c)
+	if c := failedChild(t, j.Ref(i)); c != nil {
+		cause := rootCause(t, c)
 		e.Cause, e.Details = cause.Type, cause.Details
 	}
 	j.Steps[i].Seq = 0 // makes the step ignore the ends of its children
-	t.cancelAllItems(j, i)
-	workflow.FailWait(t.Core(), j, i, e)
+	cancelAllItems(t, j, i)
+	workflow.FailWait(t, j, i, e)
 }
 
 // failedChild returns the child job whose failure ends a step, or nil. It finds none below
 // VersionErrorDetails.
-func (t Tx) failedChild(at record.TaskRef) *job.Job {
+func failedChild(t *txn.Tx, at record.TaskRef) *job.Job {
 	if !t.Since(meta.VersionErrorDetails) {
 		return nil
 	}
 	if m := ManyOf(t, at); m != nil {
 		at.Shard = m.failedBy
 	}
-	if c := workflow.Child(t.Core(), at); c != nil && c.State.Ended() && c.State != record.JobSuccess {
+	if c := workflow.Child(t, at); c != nil && c.State.Ended() && c.State != record.JobSuccess {
 		return c
 	}
 	return nil
 }
 
 // JobSettled resumes a parent that was waiting for the compensation of a child that it wrote off.
-func (t Tx) JobSettled(c *job.Job) {
-	j, at := workflow.Parent(t.Core(), c)
+func JobSettled(t *txn.Tx, c *job.Job) {
+	j, at := workflow.Parent(t, c)
 	if j == nil || !waits(j, at.Step) || !WrittenOff(t, at) {
 		return
 	}
 	step := j.Ref(at.Step)
 	if at.Shard == 0 {
-		workflow.AdvanceChildren(t.Core(), step)
+		workflow.AdvanceChildren(t, step)
 		return
 	}
 	m := ManyOf(t, step)
 	if n := slices.Index(m.compensating, at.Shard); n >= 0 {
 		m.compensating = slices.Delete(m.compensating, n, n+1)
-		t.setMany(step, m)
-		t.itemDone(at)
+		setMany(t, step, m)
+		itemDone(t, at)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -27,71 +28,71 @@ const (
 
 // startItems starts a step that runs a child for each item. After a retry it starts over at the
 // first item.
-func (t Tx) startItems(j *job.Job, i uint32) {
-	total, err := payload.CountItems(t.Core(), j, i)
+func startItems(t *txn.Tx, j *job.Job, i uint32) {
+	total, err := payload.CountItems(t, j, i)
 	if err == nil && total > itemsMax {
 		err = fmt.Errorf(t.StoredText(
 			"the list has %d items, and at most %d can be child jobs: use Each, or give each child several items",
 			"the list has %d items, and at most %d can be jobs of their own: use Each, or lists of items"), total, itemsMax)
 	}
 	if err != nil {
-		t.failStep(j, i, err.Error())
+		failStep(t, j, i, err.Error())
 		return
 	}
-	t.restart(j.Ref(i), total)
+	restart(t, j.Ref(i), total)
 }
 
 // restart makes a step visit all of its items again, which recounts the live ones.
-func (t Tx) restart(ref record.TaskRef, total uint64) {
+func restart(t *txn.Tx, ref record.TaskRef, total uint64) {
 	m := &Many{Total: total}
 	if old := ManyOf(t, ref); old != nil {
 		m.Dead = old.Dead
 	}
-	t.setMany(ref, m)
-	workflow.AdvanceChildren(t.Core(), ref)
+	setMany(t, ref, m)
+	workflow.AdvanceChildren(t, ref)
 }
 
 // FireMany handles the timer that advances a step with child jobs.
-func (t Tx) FireMany(ref record.TaskRef) {
+func FireMany(t *txn.Tx, ref record.TaskRef) {
 	j, m := t.Job(ref.Job), ManyOf(t, ref)
 	switch {
 	case j == nil || int(ref.Step) >= len(j.Steps): // the ID may belong to another job by now
 	case m != nil && m.Over:
-		t.sweep(j, ref, m)
-	case j.Steps[ref.Step].State != record.TaskWaiting || t.paused(j):
+		sweep(t, j, ref, m)
+	case j.Steps[ref.Step].State != record.TaskWaiting || paused(t, j):
 	case m != nil:
-		t.advance(j, ref, m)
+		advance(t, j, ref, m)
 	case t.Since(meta.VersionFamily):
 		switch kind := j.Plan.Steps[ref.Step].Step.Kind; {
 		case kind != dag.StepJob && kind != dag.StepExpand:
 		case t.Since(meta.VersionDiskPause) && waits(j, ref.Step) && t.Get(record.KeyChild(ref)) == nil:
-			t.StepWaits(j, ref.Step) // the disk pause has kept it from creating its child
+			StepWaits(t, j, ref.Step) // the disk pause has kept it from creating its child
 		default:
-			t.collect(j, ref.Step)
+			collect(t, j, ref.Step)
 		}
 	}
 }
 
 // advance handles the deferred items, starts as many others as may run, and ends the step when no
 // item is left.
-func (t Tx) advance(j *job.Job, ref record.TaskRef, m *Many) {
+func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && t.MayStart(j, m.Live) {
+	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && MayStart(t, j, m.Live) {
 		if t.Spent() {
-			workflow.AdvanceChildren(t.Core(), ref)
+			workflow.AdvanceChildren(t, ref)
 			return
 		}
 		var err error
 		if len(m.deferred) > 0 {
 			at := item(ref, m.deferred[0]-1)
 			m.deferred = m.deferred[1:]
-			t.setMany(ref, m)
-			err = t.collectItem(j, at)
+			setMany(t, ref, m)
+			err = collectItem(t, j, at)
 		} else {
-			err = t.beginNext(j, ref, m)
+			err = beginNext(t, j, ref, m)
 		}
 		if err != nil {
-			t.failStep(j, ref.Step, err.Error())
+			failStep(t, j, ref.Step, err.Error())
 			return
 		}
 		m = ManyOf(t, ref)
@@ -100,111 +101,111 @@ func (t Tx) advance(j *job.Job, ref record.TaskRef, m *Many) {
 		}
 	}
 	if m.Next == m.Total && m.Live == 0 {
-		t.finish(j, ref, m)
+		finish(t, j, ref, m)
 	} else if m.Next < m.Total && t.DiskPaused() {
 		t.HoldTimer(record.DutyMany, ref)
 	}
 }
 
-func (t Tx) finish(j *job.Job, ref record.TaskRef, m *Many) {
-	doc, err := payload.TakeItems(t.Core(), j, ref.Step, m.Total)
+func finish(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
+	doc, err := payload.TakeItems(t, j, ref.Step, m.Total)
 	switch {
 	case errors.Is(err, payload.ErrItemMissing): // before version 5 Live could be too low
-		t.restart(ref, m.Total)
+		restart(t, ref, m.Total)
 	case err != nil:
-		t.failStep(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
+		failStep(t, j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
 	default:
 		if m.Dead == 0 { // otherwise keep the record: a retry after compensation needs the count
 			t.Del(keyMany(ref))
 		}
-		workflow.CompleteWait(t.Core(), j, ref.Step, doc)
+		workflow.CompleteWait(t, j, ref.Step, doc)
 	}
 }
 
 // beginNext counts the next item as live and starts it.
-func (t Tx) beginNext(j *job.Job, ref record.TaskRef, m *Many) error {
+func beginNext(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) error {
 	n := m.Next
-	doc, next, ok, err := payload.ItemAt(t.Core(), j, ref.Step, m.cursor)
+	doc, next, ok, err := payload.ItemAt(t, j, ref.Step, m.cursor)
 	if err != nil || !ok {
 		return fmt.Errorf("item %d cannot be read: %v", n, err)
 	}
 	m.cursor = next
 	m.Next = n + 1
 	m.Live = m.Live + 1
-	t.setMany(ref, m) // store first, because the child may end as soon as it starts
-	if err := t.begin(j, item(ref, n), doc); err != nil {
+	setMany(t, ref, m) // store first, because the child may end as soon as it starts
+	if err := begin(t, j, item(ref, n), doc); err != nil {
 		return fmt.Errorf("item %d: %w", n, err)
 	}
 	return nil
 }
 
 // begin creates or retries the child of an item, unless the item is already done.
-func (t Tx) begin(j *job.Job, at record.TaskRef, doc []byte) error {
+func begin(t *txn.Tx, j *job.Job, at record.TaskRef, doc []byte) error {
 	if WrittenOff(t, at) {
-		return t.collectItem(j, at)
+		return collectItem(t, j, at)
 	}
-	c := workflow.Child(t.Core(), at)
+	c := workflow.Child(t, at)
 	if c != nil && t.Since(meta.VersionFamily) {
 		t.SpendJob(c)
 	}
-	if payload.HasItem(t.Core(), at) {
-		if c == nil || !workflow.Compensated(t.Core(), c) {
-			t.itemDone(at)
+	if payload.HasItem(t, at) {
+		if c == nil || !workflow.Compensated(t, c) {
+			itemDone(t, at)
 			return nil
 		}
-		payload.DropItem(t.Core(), j, at)
+		payload.DropItem(t, j, at)
 	}
 	switch {
 	case c == nil:
-		return t.createChild(j, at, j.Plan.Steps[at.Step].Step.Graph, doc)
-	case !t.mustReopen(c):
-		return t.collectItem(j, at)
+		return createChild(t, j, at, j.Plan.Steps[at.Step].Step.Graph, doc)
+	case !mustReopen(t, c):
+		return collectItem(t, j, at)
 	}
-	if r := manage.Reopen(t.Core(), c); r != nil {
+	if r := manage.Reopen(t, c); r != nil {
 		return r
 	}
 	return nil
 }
 
 // itemEnded handles the end of an item's child.
-func (t Tx) itemEnded(c, j *job.Job, at record.TaskRef) {
+func itemEnded(t *txn.Tx, c, j *job.Job, at record.TaskRef) {
 	m := ManyOf(t, at)
 	if t.Since(meta.VersionFamily) {
 		// Ignore an item at or beyond Next: its child dates from before a retry, and begin will see
 		// that it has ended. Also ignore an item that is already done, whose child was retried
 		// directly.
-		if at.Shard > m.Next || payload.HasItem(t.Core(), at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
+		if at.Shard > m.Next || payload.HasItem(t, at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
 			return
 		}
 	}
-	if t.paused(j) {
-		if c.State != record.JobSuccess || t.storeResult(c, j, at) != nil {
+	if paused(t, j) {
+		if c.State != record.JobSuccess || storeResult(t, c, j, at) != nil {
 			m.deferred = append(m.deferred, at.Shard)
-			t.setMany(at, m)
+			setMany(t, at, m)
 		}
 		return
 	}
-	if err := t.collectItem(j, at); err != nil {
-		t.failStep(j, at.Step, err.Error())
+	if err := collectItem(t, j, at); err != nil {
+		failStep(t, j, at.Step, err.Error())
 	}
 }
 
 // collectItem finishes a live item if its child has finished. The caller fails the step on an
 // error.
-func (t Tx) collectItem(j *job.Job, at record.TaskRef) error {
-	c := workflow.Child(t.Core(), at)
+func collectItem(t *txn.Tx, j *job.Job, at record.TaskRef) error {
+	c := workflow.Child(t, at)
 	m := ManyOf(t, at)
 	opts := &j.Plan.Steps[at.Step].Opts
 	switch {
 	case WrittenOff(t, at):
-		if opts.Settled && !payload.HasItem(t.Core(), at) {
-			payload.StoreError(t.Core(), j, at, record.Fence{Index: t.Index}, caughtError(t, at))
+		if opts.Settled && !payload.HasItem(t, at) {
+			payload.StoreError(t, j, at, record.Fence{Index: t.Index}, caughtError(t, at))
 		}
 		if c != nil && job.Unsettled(t, c.ID) {
 			m.compensating = append(m.compensating, at.Shard)
-			t.setMany(at, m)
+			setMany(t, at, m)
 		} else {
-			t.itemDone(at)
+			itemDone(t, at)
 		}
 		return nil
 	case c == nil:
@@ -212,40 +213,40 @@ func (t Tx) collectItem(j *job.Job, at record.TaskRef) error {
 	case !c.State.Ended():
 		return nil
 	case c.State == record.JobSuccess:
-		return t.storeResult(c, j, at)
+		return storeResult(t, c, j, at)
 	case opts.Settled || m.Dead < opts.TolerateOf(m.Total):
 		m.Dead++
-		t.setMany(at, m)
-		t.writeOff(c, at)
-		return t.collectItem(j, at)
+		setMany(t, at, m)
+		writeOff(t, c, at)
+		return collectItem(t, j, at)
 	}
 	if t.Since(meta.VersionFamily) {
 		m.failedBy = at.Shard
-		t.setMany(at, m)
+		setMany(t, at, m)
 	}
-	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, t.describeEnd(c))
+	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, describeEnd(t, c))
 }
 
 // storeResult stores the result of an item's child and finishes the item.
-func (t Tx) storeResult(c, j *job.Job, at record.TaskRef) error {
-	doc, err := payload.OutputDoc(t.Core(), c)
+func storeResult(t *txn.Tx, c, j *job.Job, at record.TaskRef) error {
+	doc, err := payload.OutputDoc(t, c)
 	if err != nil {
 		return fmt.Errorf(t.StoredText(
 			"cannot read the result of job %s: %w",
 			"the result of job %s cannot be had: %w"), c.ID, err)
 	}
-	if r := payload.StoreItem(t.Core(), j, at, doc); r != nil {
+	if r := payload.StoreItem(t, j, at, doc); r != nil {
 		return r
 	}
-	t.itemDone(at)
+	itemDone(t, at)
 	return nil
 }
 
 // itemDone frees the concurrency slot of a finished item and wakes its step.
-func (t Tx) itemDone(at record.TaskRef) {
+func itemDone(t *txn.Tx, at record.TaskRef) {
 	at.Shard = 0
 	m := ManyOf(t, at)
 	m.Live--
-	t.setMany(at, m)
-	workflow.AdvanceChildren(t.Core(), at)
+	setMany(t, at, m)
+	workflow.AdvanceChildren(t, at)
 }

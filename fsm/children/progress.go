@@ -3,6 +3,7 @@ package children
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -74,7 +75,7 @@ func ManyOf(r reader, ref record.TaskRef) *Many {
 	return m
 }
 
-func (t Tx) setMany(ref record.TaskRef, m *Many) { t.Set(keyMany(ref), m.encode()) }
+func setMany(t *txn.Tx, ref record.TaskRef, m *Many) { t.Set(keyMany(ref), m.encode()) }
 
 // keyMany is the key of a step's progress; ref may be any of its items.
 func keyMany(ref record.TaskRef) []byte {
@@ -94,15 +95,15 @@ const recountPage = 50
 // StartRecount starts a scan of all jobs at the upgrade to version 5. Before that version, a
 // cancellation followed by a retry could make Many.Live underflow, and nothing would ever wake such
 // a step.
-func (t Tx) StartRecount() {
+func StartRecount(t *txn.Tx) {
 	if t.M.ClusterUsage().Jobs > 0 {
 		t.SetTimer(t.Now+1, record.DutyRecount, record.TaskRef{})
 	}
 }
 
 // FireRecount recounts the live items of the waiting steps in the next page of jobs after an ID.
-func (t Tx) FireRecount(after record.JobID) {
-	page := queues.In(t.Tx).JobsAfter(after, recountPage)
+func FireRecount(t *txn.Tx, after record.JobID) {
+	page := queues.JobsAfter(t, after, recountPage)
 	for _, j := range page {
 		t.SpendJob(j)
 		if j.State.Ended() || j.Round == 0 {
@@ -117,7 +118,7 @@ func (t Tx) FireRecount(after record.JobID) {
 			// Skip a step with deferred items, which only a paused parent has: a restart would
 			// retry their children.
 			if m := ManyOf(t, ref); m != nil && len(m.deferred) == 0 {
-				t.restart(ref, m.Total)
+				restart(t, ref, m.Total)
 			}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -28,7 +27,7 @@ const (
 	maxBulkRequest = 32 << 10
 )
 
-func (t Tx) checkBulk(c *fsmpb.StartRedrive) *refusal.Refusal {
+func checkBulk(t *txn.Tx, c *fsmpb.StartRedrive) *refusal.Refusal {
 	last := fsmpb.Bulk_DELETE
 	if t.Since(meta.VersionOperations) {
 		last = fsmpb.Bulk_START
@@ -43,10 +42,10 @@ func (t Tx) checkBulk(c *fsmpb.StartRedrive) *refusal.Refusal {
 	case len(b.Request) > maxBulkRequest:
 		return refusal.New(refusal.CodeTooLarge, "a filter has at most %d bytes", maxBulkRequest)
 	}
-	return txn.RequireVersion(t.Core(), meta.VersionBulk, "a bulk operation needs")
+	return txn.RequireVersion(t, meta.VersionBulk, "a bulk operation needs")
 }
 
-func (t Tx) startBulk(d *redrive) {
+func startBulk(t *txn.Tx, d *redrive) {
 	// The jobs that the operation itself creates or ends must fall after its cutoff.
 	d.dueMS = t.Now + 1
 	t.Set(keyRedrive(d.id), d.encode())
@@ -71,10 +70,10 @@ func (r *redrive) batch() int {
 // bulkStep is the state of one AdvanceBulk.
 type bulkStep struct {
 	*redrive
-	t       Tx
+	t       *txn.Tx
 	maxDone uint64 // the count of done jobs at which the batch is full
-	waits   func(*kernel.Tx, *job.Job) string
-	retry   func(*kernel.Tx, *fsmpb.RetryJob) txn.Answer
+	waits   func(*txn.Tx, *job.Job) string
+	retry   func(*txn.Tx, *fsmpb.RetryJob) txn.Answer
 }
 
 // AdvanceBulk applies a bulk operation to some jobs, and moves its cursor past them. It stops early
@@ -82,12 +81,12 @@ type bulkStep struct {
 // handler of RetryJob.
 //
 // Refusals: STALE (the operation has ended or advanced since, or is not due), INVALID.
-func (t Tx) AdvanceBulk(
-	c *fsmpb.AdvanceBulk,
-	waits func(*kernel.Tx, *job.Job) string,
-	retry func(*kernel.Tx, *fsmpb.RetryJob) txn.Answer,
+func AdvanceBulk(
+	t *txn.Tx, c *fsmpb.AdvanceBulk,
+	waits func(*txn.Tx, *job.Job) string,
+	retry func(*txn.Tx, *fsmpb.RetryJob) txn.Answer,
 ) txn.Answer {
-	d := t.runningBulk(c.Id)
+	d := runningBulk(t, c.Id)
 	if d == nil || d.advances != c.Advances || t.Now < d.dueMS {
 		return txn.Reject(refusal.CodeStale, "the bulk operation has ended or advanced, or is not due")
 	}
@@ -107,7 +106,7 @@ func (t Tx) AdvanceBulk(
 		d.pass = passScheduled
 		d.cursorJob = d.secondJob
 	default:
-		t.endRedrive(d, RedriveDone)
+		endRedrive(t, d, RedriveDone)
 		return txn.Answer{}
 	}
 	d.dueMS = d.nextDueMS(t.Now, int64(d.done-doneBefore))
@@ -117,12 +116,12 @@ func (t Tx) AdvanceBulk(
 
 // Canceling reports whether a bulk operation runs, and whether it may yet cancel j: by itself, or
 // through an ancestor.
-func (t Tx) Canceling(id record.JobID, j *job.Job) (runs, mayCancel bool) {
-	d := t.runningBulk(id[:])
+func Canceling(t *txn.Tx, id record.JobID, j *job.Job) (runs, mayCancel bool) {
+	d := runningBulk(t, id[:])
 	if d == nil {
 		return false, false
 	}
-	for ; j != nil; j = manage.Above(t.Tx, j) {
+	for ; j != nil; j = manage.Above(t, j) {
 		t.Spend(txn.KeyCost)
 		ahead := j.CreatedMS <= d.cutoffMS() && bytes.Compare(j.ID[:], d.cursorJob[:]) > 0
 		if ahead || j.State.Ended() { // a parent cancels many children over several entries
@@ -132,7 +131,7 @@ func (t Tx) Canceling(id record.JobID, j *job.Job) (runs, mayCancel bool) {
 	return true, false
 }
 
-func (t Tx) runningBulk(id []byte) *redrive {
+func runningBulk(t *txn.Tx, id []byte) *redrive {
 	parsed, _ := record.JobIDOf(id)
 	b := t.Get(keyRedrive(RedriveID(parsed)))
 	if b == nil {
@@ -212,7 +211,7 @@ func (s bulkStep) process(j *job.Job, selected *fsmpb.BulkJob) (waitsFor string)
 		return ""
 	}
 	if j.State.Ended() && s.start.Bulk.Action != fsmpb.Bulk_DELETE {
-		waitsFor = s.waits(s.t.Tx, j)
+		waitsFor = s.waits(s.t, j)
 	}
 	if waitsFor != "" && scheduled && s.pass == passAll {
 		s.pass = passUnscheduled
@@ -237,7 +236,7 @@ func (s bulkStep) process(j *job.Job, selected *fsmpb.BulkJob) (waitsFor string)
 
 // apply runs the command that does the same for a single job.
 func (s bulkStep) apply(j *job.Job, selected *fsmpb.BulkJob) txn.Answer {
-	t := s.t.Core()
+	t := s.t
 	id := selected.Job
 	switch s.start.Bulk.Action {
 	case fsmpb.Bulk_CANCEL:
@@ -257,7 +256,7 @@ func (s bulkStep) apply(j *job.Job, selected *fsmpb.BulkJob) txn.Answer {
 	if r := manage.MayRetryByFilter(t, j); r != nil { // it may have been replaced since it was selected
 		return txn.Answer{Refusal: r}
 	}
-	return s.retry(s.t.Tx, &fsmpb.RetryJob{Job: id, From: selected.From, Resend: s.start.Bulk.Resend})
+	return s.retry(s.t, &fsmpb.RetryJob{Job: id, From: selected.From, Resend: s.start.Bulk.Resend})
 }
 
 // BulkView is a bulk operation, with what the leader needs to advance it.

@@ -23,7 +23,7 @@ func (s bulkStep) deletes() bool { return s.start.Bulk.Action == fsmpb.Bulk_DELE
 // enterFamily starts the walk at a selected job.
 func (s bulkStep) enterFamily(j *job.Job) {
 	if s.deletes() {
-		if r := manage.MayPurge(s.t.Core(), j); r != nil {
+		if r := manage.MayPurge(s.t, j); r != nil {
 			s.reject(r.Message)
 			return
 		}
@@ -52,7 +52,7 @@ func (s bulkStep) descend() bool {
 		default:
 			*next = link
 			next.Shard++
-			if child := workflow.Child(s.t.Core(), link); child != nil {
+			if child := workflow.Child(s.t, link); child != nil {
 				s.t.SpendJob(child)
 				s.enter(child)
 			}
@@ -70,7 +70,7 @@ func (s bulkStep) mayContinue() bool {
 	if !s.deletes() {
 		return true
 	}
-	return root.FinishedMS <= s.cutoffMS() && !manage.TopLevel(s.t.Tx, root).Active(s.t.Tx)
+	return root.FinishedMS <= s.cutoffMS() && !manage.TopLevel(s.t, root).Active(s.t)
 }
 
 // linkFrom returns the first link to a child of j, which may be nil, that is not before from.
@@ -104,11 +104,11 @@ func (s bulkStep) leave(j *job.Job) {
 	s.below = s.below[:len(s.below)-1]
 	switch {
 	case j == nil || j.Namespace != s.start.Namespace || !s.deletes():
-	case j.Active(s.t.Tx):
+	case j.Active(s.t):
 		s.reject("job " + j.ID.String() + " is unfinished or being compensated: delete it later")
 	default: // PurgeJob would keep it for its parent, which is about to be deleted too
 		s.t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-		manage.Purge(s.t.Core(), j)
+		manage.Purge(s.t, j)
 		s.done++
 	}
 }

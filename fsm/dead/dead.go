@@ -2,8 +2,8 @@
 // FAILURE, ordered by namespace and end time. A job is in the index exactly while it is in that
 // state and no fork has replaced it.
 //
-// View.Dead lists the jobs, and View.DeadGroups groups them by error. Tx.DiscardJob deletes one
-// job. Tx.StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
+// View.Dead lists the jobs, and View.DeadGroups groups them by error. DiscardJob deletes one
+// job. StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
 // rate. A bulk operation is a redrive with any filter and action; see bulk.go.
 package dead
 
@@ -18,12 +18,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
@@ -113,9 +107,9 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter, version uint32) bool {
 }
 
 // JobEnded adds a failed job to the dead-letter queue.
-func (t Tx) JobEnded(j *job.Job) {
+func JobEnded(t *txn.Tx, j *job.Job) {
 	if j.State == record.JobFailure {
-		failure := t.failureOf(j)
+		failure := failureOf(t, j)
 		e := newDeadJob(j, failure, func(id uint32) string { return t.M.QueueByID(id).Name })
 		if group := job.ErrorGroup(failure, t.Clock().Version); group != e.fingerprint {
 			e.group = group
@@ -126,7 +120,7 @@ func (t Tx) JobEnded(j *job.Job) {
 
 // EndUndone removes a job that is being purged, retried or replaced from the dead-letter queue.
 // Precondition: j.FinishedMS is still set.
-func (t Tx) EndUndone(j *job.Job) {
+func EndUndone(t *txn.Tx, j *job.Job) {
 	if j.State == record.JobFailure {
 		t.Del(keyDead(j.Namespace, j.FinishedMS, j.ID))
 	}
@@ -146,7 +140,7 @@ func newDeadJob(j *job.Job, e *fsmpb.Error, queueName func(uint32) string) *dead
 
 // failureOf returns the error that failed a job: the error of the step itself, or else that of the
 // failed task's last attempt.
-func (t Tx) failureOf(j *job.Job) *fsmpb.Error {
+func failureOf(t *txn.Tx, j *job.Job) *fsmpb.Error {
 	if b := t.Get(record.KeyAttempt(j.FailedAt, job.StepErrorNumber)); b != nil {
 		return job.DecodeAttempt(b).Err
 	}
@@ -161,7 +155,7 @@ func (t Tx) failureOf(j *job.Job) *fsmpb.Error {
 //
 // Refusals: NOT_FOUND, CONFLICT (the job has not failed), INVALID (the reason is missing or too
 // long).
-func (t Tx) DiscardJob(c *fsmpb.DiscardJob) txn.Answer {
+func DiscardJob(t *txn.Tx, c *fsmpb.DiscardJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case j == nil:
@@ -171,16 +165,16 @@ func (t Tx) DiscardJob(c *fsmpb.DiscardJob) txn.Answer {
 	case c.Reason == "" || len(c.Reason) > reasonMax:
 		return txn.Reject(refusal.CodeInvalid, "a discard needs a reason of 1 to %d bytes: it removes a job that was never done", reasonMax)
 	}
-	t.discard(j)
+	discard(t, j)
 	return txn.Answer{Job: j.ID, State: record.JobFailure}
 }
 
 // reasonMax limits the reason for a discard, in bytes.
 const reasonMax = 1024
 
-func (t Tx) discard(j *job.Job) {
+func discard(t *txn.Tx, j *job.Job) {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	manage.Purge(t.Core(), j)
+	manage.Purge(t, j)
 	t.Counters().JobsDiscarded++
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -184,10 +183,10 @@ func (r *redrive) pace() (jobs int, waitMS int64) {
 //
 // Refusals: INVALID, CONFLICT (the ID belongs to a redrive with other settings), TOO_LARGE (too many
 // are already running).
-func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
+func StartRedrive(t *txn.Tx, c *fsmpb.StartRedrive) txn.Answer {
 	id, r := checkRedrive(c)
 	if r == nil && c.Bulk != nil {
-		r = t.checkBulk(c)
+		r = checkBulk(t, c)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
@@ -204,19 +203,19 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
 		}
 		return txn.Answer{Job: record.JobID(id), Existing: true}
 	}
-	if r := t.roomForRedrive(c.Namespace); r != nil {
+	if r := roomForRedrive(t, c.Namespace); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	d := &redrive{id: id, raw: raw, start: c, state: RedriveRunning, startedMS: t.Now}
 	if c.Bulk != nil {
-		t.startBulk(d)
+		startBulk(t, d)
 		return txn.Answer{Job: record.JobID(id)}
 	}
 	due := t.Now
 	if c.TopLevel {
 		due++ // so that a job which it has retried cannot have ended at startedMS; see topLevel
 	}
-	t.scheduleRedrive(d, due)
+	scheduleRedrive(t, d, due)
 	return txn.Answer{Job: record.JobID(id)}
 }
 
@@ -251,7 +250,7 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *refusal.Refusal) {
 
 // roomForRedrive rejects a new redrive if too many are running. Otherwise it deletes the oldest
 // finished ones that exceed redrivesKept.
-func (t Tx) roomForRedrive(namespace string) *refusal.Refusal {
+func roomForRedrive(t *txn.Tx, namespace string) *refusal.Refusal {
 	running := 0
 	limit := redrivesRunning
 	if t.Since(meta.VersionSpareRedrives) {
@@ -283,7 +282,7 @@ func (t Tx) roomForRedrive(namespace string) *refusal.Refusal {
 // returns Existing and changes nothing.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) StopRedrive(c *fsmpb.StopRedrive) txn.Answer {
+func StopRedrive(t *txn.Tx, c *fsmpb.StopRedrive) txn.Answer {
 	id, ok := record.JobIDOf(c.Id)
 	if !ok {
 		return txn.Reject(refusal.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
@@ -305,11 +304,11 @@ func (t Tx) StopRedrive(c *fsmpb.StopRedrive) txn.Answer {
 	if d.hasTimer() {
 		t.ClearTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: id})
 	}
-	t.endRedrive(d, RedriveStopped)
+	endRedrive(t, d, RedriveStopped)
 	return txn.Answer{Job: id}
 }
 
-func (t Tx) endRedrive(d *redrive, s RedriveState) {
+func endRedrive(t *txn.Tx, d *redrive, s RedriveState) {
 	d.state = s
 	d.endedMS = t.Now
 	d.dueMS = 0
@@ -317,7 +316,7 @@ func (t Tx) endRedrive(d *redrive, s RedriveState) {
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
-func (t Tx) scheduleRedrive(d *redrive, due int64) {
+func scheduleRedrive(t *txn.Tx, d *redrive, due int64) {
 	d.dueMS = due
 	t.SetTimer(due, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)})
 	t.Set(keyRedrive(d.id), d.encode())
@@ -326,11 +325,11 @@ func (t Tx) scheduleRedrive(d *redrive, due int64) {
 // FireRedrive processes the next jobs of a redrive. It scans a limited part of the dead-letter
 // queue, and continues in the next log entry if too few jobs matched. If waits returns a reason for
 // a job, the redrive stops before that job and tries again later.
-func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
+func FireRedrive(t *txn.Tx, id RedriveID, waits func(*txn.Tx, *job.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.pace()
 	fromMS, fromJob := d.cursorMS, d.cursorJob
-	dead, scanned := t.nextDead(d, jobs)
+	dead, scanned := nextDead(t, d, jobs)
 	steps, interrupted := 0, false
 	for n, e := range dead {
 		interrupted = steps >= redriveSteps || n > 0 && t.Spent()
@@ -348,7 +347,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 			}
 			scheduled := len(j.FamilySchedule()) > 0 && t.Since(meta.VersionFamilyRetry)
 			if d.start.TopLevel {
-				j = t.topLevel(d, j)
+				j = topLevel(t, d, j)
 			}
 			if j == nil || d.inOtherPass(scheduled) {
 				continue
@@ -357,7 +356,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 				d.reject(r.Message)
 				continue
 			}
-			if why := waits(t.Tx, j); why != "" {
+			if why := waits(t, j); why != "" {
 				if n > 0 {
 					fromMS, fromJob = dead[n-1].finishedMS, dead[n-1].id
 				}
@@ -367,7 +366,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 				}
 				d.cursorMS, d.cursorJob = fromMS, fromJob
 				d.refusal = "waiting to retry job " + j.ID.String() + ": " + why
-				t.scheduleRedrive(d, t.Now+max(wait, redriveRecheckMS))
+				scheduleRedrive(t, d, t.Now+max(wait, redriveRecheckMS))
 				return
 			}
 			if strings.HasPrefix(d.refusal, "waiting ") {
@@ -377,9 +376,9 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 		steps += len(j.Steps)
 		var a txn.Answer
 		if d.start.Discard {
-			t.discard(j)
+			discard(t, j)
 		} else {
-			a = manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: j.ID[:]})
+			a = manage.RetryJob(t, &fsmpb.RetryJob{Job: j.ID[:]})
 		}
 		if a.Refusal != nil {
 			d.reject(a.Refusal.Message)
@@ -389,21 +388,21 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 	}
 	switch {
 	case len(dead) == jobs || interrupted:
-		t.scheduleRedrive(d, t.Now+wait)
+		scheduleRedrive(t, d, t.Now+wait)
 	case scanned == redriveScan:
-		t.scheduleRedrive(d, t.Now+1)
+		scheduleRedrive(t, d, t.Now+1)
 	case d.pass == passUnscheduled:
 		d.pass, d.cursorMS, d.cursorJob = passScheduled, d.secondMS, d.secondJob
-		t.scheduleRedrive(d, t.Now+wait)
+		scheduleRedrive(t, d, t.Now+wait)
 	default:
-		t.endRedrive(d, RedriveDone)
+		endRedrive(t, d, RedriveDone)
 	}
 }
 
 // topLevel returns the job that a redrive with the option top_level retries in place of j. It
 // returns nil if that job is running, or has run since the redrive started. So the job is retried
 // once, however many of its descendants are dead.
-func (t Tx) topLevel(d *redrive, j *job.Job) *job.Job {
+func topLevel(t *txn.Tx, d *redrive, j *job.Job) *job.Job {
 	t.SpendJob(j)
 	root, running := manage.RetryRoot(t, j)
 	if running || root.FinishedMS > d.startedMS {
@@ -415,7 +414,7 @@ func (t Tx) topLevel(d *redrive, j *job.Job) *job.Job {
 // nextDead advances the cursor and returns up to n matching jobs, and the number of entries that it
 // scanned. It ignores jobs that failed after the redrive started, or a job that fails again at once
 // would be retried forever.
-func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, scanned int) {
+func nextDead(t *txn.Tx, d *redrive, n int) (dead []*deadJob, scanned int) {
 	filter := t.Clock().Filter(d.start.Filter)
 	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
 	high := keyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
@@ -435,10 +434,10 @@ func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, scanned int) {
 
 // RemoveRedrives stops and deletes the redrives of a namespace. It needs no paging, because the
 // whole cluster has few.
-func (t Tx) RemoveRedrives(namespace string) {
+func RemoveRedrives(t *txn.Tx, namespace string) {
 	t.Scan([]byte{record.TagRedrive}, func(k, b []byte) bool {
 		if d := decodeRedrive(RedriveID(k[1:]), b); d.start.Namespace == namespace {
-			t.StopRedrive(&fsmpb.StopRedrive{Id: k[1:], Namespace: namespace})
+			StopRedrive(t, &fsmpb.StopRedrive{Id: k[1:], Namespace: namespace})
 			t.Del(k)
 		}
 		return true

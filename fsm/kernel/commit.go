@@ -48,8 +48,7 @@ func (m *Machine) begin() {
 	if m.Tx != nil {
 		return
 	}
-	m.featureTx = &Tx{M: m}
-	m.BeginTx(&m.featureTx.Tx)
+	m.BeginTx()
 	m.batchScale = min(1+m.LeaseCount()/leasesPerScale, maxScale)
 	m.SetTx(worker.Granter{Tx: m.Tx}, m.Tx)
 	m.uncommitted.Store(true)

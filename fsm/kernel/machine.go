@@ -31,14 +31,13 @@ type Machine struct {
 	diskPaused  atomic.Int64      // see DiskPausedMS
 	activity    namespaceActivity // see worthEarlyCommit
 	uncommitted atomic.Bool       // Tx may have changes that are not in Pebble yet
-	applying    applyLock         // guards Env and the fields down to featureTx
+	applying    applyLock         // guards Env and the fields down to features
 	broken      error             // the first fault, after which the process must stop
 
 	batchScale  int // multiplies batchChanges and batchBytes for the open transaction
 	idleEntries int // consecutive entries without a command; see isCheckDue
 
-	features  features
-	featureTx *Tx // wraps Env.Tx for the features
+	features features
 
 	retried atomic.Uint64 // counts the incidents with txn.ActionRetried
 	feed    atomic.Pointer[Feed]
@@ -96,7 +95,7 @@ func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err erro
 		Env:   txn.Env{Store: s, Disk: job.Committed{R: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes))},
 		reads: job.Committed{R: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
-	m.Hooks = featureHooks{m}
+	m.Hooks = f
 	m.Graphs.Init(&o)
 	m.confIndex, m.conf = m.Disk.R.Configuration()
 	m.ResetMemory()

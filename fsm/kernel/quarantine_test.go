@@ -277,7 +277,7 @@ func TestQuarantine_ATimerOfNoJobIsDisabled(t *testing.T) {
 func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	b := newBuggy(t, func(m *kernel.Machine, op string, job record.JobID) {
 		if op == "CompleteTask" {
-			m.Current().SetTimer(m.Current().Now+5, record.DutyTask, record.TaskRef{Job: job})
+			m.Tx.SetTimer(m.Tx.Now+5, record.DutyTask, record.TaskRef{Job: job})
 		}
 	})
 	b.M.Opts.CheckInvariants = false
@@ -298,7 +298,7 @@ func damages(change func(*job.Step), jobs ...string) bug {
 	return func(m *kernel.Machine, op string, _ record.JobID) {
 		for _, name := range jobs {
 			if op == "LogTask" {
-				j := m.Current().Job(fsmtest.JobID(name))
+				j := m.Tx.Job(fsmtest.JobID(name))
 				change(&j.Steps[0])
 				j.Dirty = true
 			}
@@ -433,15 +433,15 @@ func TestQuarantine_APartThatPanicsIsOmitted(t *testing.T) {
 
 func TestQuarantine_AnEndlessLoopIsStopped(t *testing.T) {
 	bad := fsmtest.JobID("bad")
-	for name, turn := range map[string]func(*kernel.Tx){
-		"checks its budget": func(t *kernel.Tx) { t.Spent() },
-		"loads a job":       func(t *kernel.Tx) { t.Job(bad) },
-		"spends":            func(t *kernel.Tx) { t.Spend(1000) },
+	for name, turn := range map[string]func(*txn.Tx){
+		"checks its budget": func(t *txn.Tx) { t.Spent() },
+		"loads a job":       func(t *txn.Tx) { t.Job(bad) },
+		"spends":            func(t *txn.Tx) { t.Spend(1000) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBuggy(t, func(m *kernel.Machine, op string, job record.JobID) {
 				for op == "dispatch" && job == bad {
-					turn(m.Current())
+					turn(m.Tx)
 				}
 			})
 			b.Apply(submitChains(t, 1, "bad", "good")...)

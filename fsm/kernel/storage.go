@@ -37,6 +37,9 @@ func (m *Machine) Enter() error {
 	return m.Readers.Enter()
 }
 
+// Leave ends a read that Enter has begun.
+func (m *Machine) Leave() { m.Readers.Leave() }
+
 // SetConfiguration stores a Raft configuration, and advances the applied index to its entry. It
 // must be called in log order, by the goroutine that calls Apply.
 func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) {

@@ -139,6 +139,3 @@ func ReadNewer() (err error) {
 	meta.DecodeState((&meta.State{Version: meta.Version + 1}).Encode())
 	return nil
 }
-
-// Current returns the transaction of the entry that is being applied.
-func (m *Machine) Current() *Tx { return m.featureTx }

@@ -71,7 +71,7 @@ func (n *namespace) beingDeleted() *refusal.Refusal {
 // tasks. Repeating the command during the deletion returns Existing.
 //
 // Refusals: INVALID.
-func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) txn.Answer {
+func DeleteNamespace(t *txn.Tx, c *fsmpb.DeleteNamespace) txn.Answer {
 	switch {
 	case !t.Since(meta.VersionNamespaces):
 		return txn.Reject(refusal.CodeInvalid,
@@ -80,29 +80,29 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) txn.Answer {
 	case !refusal.ValidName(c.Name):
 		return txn.Reject(refusal.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	}
-	n := t.all()[c.Name]
+	n := allNamespaces(t)[c.Name]
 	if n == nil {
-		n = t.add(c.Name)
+		n = add(t, c.Name)
 	}
 	if n.stage != 0 {
 		if t.Since(meta.VersionNamespaceIDs) { // an internal error may have disabled its timer
-			t.resume(n)
+			resume(t, n)
 		}
 		return txn.Answer{Existing: true}
 	}
 	n.deletion = deletion{stage: stageProducers}
 	if s := t.M.FindSpace(n.name); s != nil && t.Since(meta.VersionQueueRules) {
 		for _, id := range s.Queues { // no more tasks start; finishDeletion resumes the queues
-			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
+			queues.PauseQueue(t, &fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
 		}
 	}
-	t.continueLater(n)
+	continueLater(t, n)
 	return txn.Answer{}
 }
 
 // continueLater stores a namespace and sets the timer that continues its deletion in the next
 // entry.
-func (t Tx) continueLater(n *namespace) {
+func continueLater(t *txn.Tx, n *namespace) {
 	n.dueMS = t.Now + 1
 	t.SetTimer(n.dueMS, record.DutyNamespace, n.timer())
 	t.Set(keyNamespace(n.name), n.encode())
@@ -111,10 +111,10 @@ func (t Tx) continueLater(n *namespace) {
 func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} }
 
 // FireNamespace continues the deletion of each namespace with the given ID.
-func (t Tx) FireNamespace(id uint64) {
-	all := t.where(func(n *namespace) bool { return n.id == id })
+func FireNamespace(t *txn.Tx, id uint64) {
+	all := where(t, func(n *namespace) bool { return n.id == id })
 	if len(all) == 1 && !t.Since(meta.VersionNamespaceIDs) {
-		t.deleteSome(all[0])
+		deleteSome(t, all[0])
 		return
 	}
 	// Several namespaces may share the ID. Earlier releases picked one of them at random, so there
@@ -124,9 +124,9 @@ func (t Tx) FireNamespace(id uint64) {
 		switch {
 		case n.stage == 0 || n.dueMS > t.Now:
 		case begun && t.Spent():
-			t.continueLater(n)
+			continueLater(t, n)
 		default:
-			t.deleteSome(n)
+			deleteSome(t, n)
 			begun = true
 		}
 	}
@@ -134,21 +134,21 @@ func (t Tx) FireNamespace(id uint64) {
 
 // ResumeDeletions restarts the deletions that have lost their timer to another namespace with the
 // same ID.
-func (t Tx) ResumeDeletions() {
-	for _, n := range t.where(func(n *namespace) bool { return n.stage != 0 }) {
-		t.resume(n)
+func ResumeDeletions(t *txn.Tx) {
+	for _, n := range where(t, func(n *namespace) bool { return n.stage != 0 }) {
+		resume(t, n)
 	}
 }
 
-func (t Tx) resume(n *namespace) {
+func resume(t *txn.Tx, n *namespace) {
 	if t.Get(record.KeyTimer(n.dueMS, record.DutyNamespace, n.timer())) == nil {
-		t.continueLater(n)
+		continueLater(t, n)
 	}
 }
 
 // where returns the namespaces that match, sorted by name.
-func (t Tx) where(match func(*namespace) bool) (all []*namespace) {
-	for _, n := range t.all() { // Order-independent: sorted below.
+func where(t *txn.Tx, match func(*namespace) bool) (all []*namespace) {
+	for _, n := range allNamespaces(t) { // Order-independent: sorted below.
 		if match(n) {
 			all = append(all, n)
 		}
@@ -158,33 +158,33 @@ func (t Tx) where(match func(*namespace) bool) (all []*namespace) {
 }
 
 // Describe returns the name of a deletion timer's namespace, for the report of an internal error.
-func (t Tx) Describe(id uint64) string {
-	if all := t.where(func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
+func Describe(t *txn.Tx, id uint64) string {
+	if all := where(t, func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
 		return "namespace " + all[0].name
 	}
 	return "a deleted namespace"
 }
 
 // deleteSome does one entry's share of a deletion, and schedules the rest.
-func (t Tx) deleteSome(n *namespace) {
+func deleteSome(t *txn.Tx, n *namespace) {
 	switch n.stage {
 	case stageProducers:
-		dead.In(t.Tx).RemoveRedrives(n.name)
-		deleted := schedules.In(t.Tx).RemoveSome(n.name, deletesPerEntry)
+		dead.RemoveRedrives(t, n.name)
+		deleted := schedules.RemoveSome(t, n.name, deletesPerEntry)
 		if deleted < deletesPerEntry {
-			deleted += webhooks.In(t.Tx).RemoveSome(n.name, deletesPerEntry-deleted)
+			deleted += webhooks.RemoveSome(t, n.name, deletesPerEntry-deleted)
 		}
-		deleted += catalog.RemoveSome(t.Core(), n.name, deletesPerEntry-deleted)
+		deleted += catalog.RemoveSome(t, n.name, deletesPerEntry-deleted)
 		n.found = n.found || deleted > 0
 		if deleted < deletesPerEntry {
 			n.stage, n.cursor = stageJobs, [16]byte{}
 		}
 	case stageJobs:
-		if t.removeJobs(n) {
+		if removeJobs(t, n) {
 			n.stage, n.cursor = stageBatches, [16]byte{}
 		}
 	case stageBatches:
-		next, found := batches.In(t.Tx).RemoveSome(n.name, n.cursor, deletesPerEntry)
+		next, found := batches.RemoveSome(t, n.name, n.cursor, deletesPerEntry)
 		n.cursor, n.found = next, n.found || found > 0
 		switch {
 		case !next.IsZero():
@@ -193,44 +193,41 @@ func (t Tx) deleteSome(n *namespace) {
 		case t.Since(meta.VersionQueueRules):
 			n.stage = stageUserKeys
 		default:
-			t.finishDeletion(n)
+			finishDeletion(t, n)
 			return
 		}
 	}
-	dropKey := func(namespace string, h record.KeyHash, stored []byte) {
-		submit.DropKeyIn(t.Core(), namespace, h, stored)
-	}
-	if n.stage == stageUserKeys && t.removeKeys(n, record.TagUserKey, dropKey) {
+	if n.stage == stageUserKeys && removeKeys(t, n, record.TagUserKey, submit.DropKeyIn) {
 		n.stage = stageUniqueKeys
 	}
-	if n.stage == stageUniqueKeys && t.removeKeys(n, record.TagUnique, unique.In(t.Tx).DropKeyIn) {
+	if n.stage == stageUniqueKeys && removeKeys(t, n, record.TagUnique, unique.DropKeyIn) {
 		n.stage = stageSignals
 	}
-	if n.stage == stageSignals && t.removeKeys(n, record.TagSubject, signals.In(t.Tx).DropSubjectIn) {
+	if n.stage == stageSignals && removeKeys(t, n, record.TagSubject, signals.DropSubjectIn) {
 		n.stage = stageSignalKeys
 	}
-	if n.stage == stageSignalKeys && t.removeKeys(n, record.TagSignalKey, signals.In(t.Tx).DropKeyIn) {
+	if n.stage == stageSignalKeys && removeKeys(t, n, record.TagSignalKey, signals.DropKeyIn) {
 		if !t.Since(meta.VersionRequests) {
-			t.finishDeletion(n)
+			finishDeletion(t, n)
 			return
 		}
 		n.stage = stageRequests
 	}
-	if n.stage == stageRequests && t.removeKeys(n, record.TagRequest, signals.In(t.Tx).DropRequestIn) {
-		t.finishDeletion(n)
+	if n.stage == stageRequests && removeKeys(t, n, record.TagRequest, signals.DropRequestIn) {
+		finishDeletion(t, n)
 		return
 	}
-	t.continueLater(n)
+	continueLater(t, n)
 }
 
 // removeJobs cancels and purges the next jobs of a namespace, and reports whether it has reached
 // the end.
-func (t Tx) removeJobs(n *namespace) (done bool) {
+func removeJobs(t *txn.Tx, n *namespace) (done bool) {
 	for scanned := 0; scanned < scansPerEntry; scanned += pageJobs {
-		if t.jobCount(n.name) == 0 {
+		if jobCount(t, n.name) == 0 {
 			return true
 		}
-		page := queues.In(t.Tx).JobsAfter(n.cursor, pageJobs)
+		page := queues.JobsAfter(t, n.cursor, pageJobs)
 		for _, j := range page {
 			if t.Spent() {
 				return false
@@ -246,12 +243,12 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 			}
 			if !j.State.Ended() {
 				j.Reason = "its namespace is deleted"
-				workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
-				workflow.End(t.Core(), j, record.JobCanceled)
+				workflow.CancelUnfinished(t, j, "JOB_CANCELED")
+				workflow.End(t, j, record.JobCanceled)
 			}
-			t.dropKeysOf(j)
+			dropKeysOf(t, j)
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-			manage.Purge(t.Core(), j)
+			manage.Purge(t, j)
 			n.removed++
 			n.found = true
 		}
@@ -263,7 +260,7 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 }
 
 // jobCount returns the number of jobs in a namespace, including those that have ended.
-func (t Tx) jobCount(name string) (all uint64) {
+func jobCount(t *txn.Tx, name string) (all uint64) {
 	s := t.M.FindSpace(name)
 	if s == nil {
 		return 0
@@ -278,24 +275,26 @@ func (t Tx) jobCount(name string) (all uint64) {
 }
 
 // finishDeletion removes a namespace's limits and queue settings, and then its record.
-func (t Tx) finishDeletion(n *namespace) {
-	queues.In(t.Tx).DropLimits(n.name)
+func finishDeletion(t *txn.Tx, n *namespace) {
+	queues.DropLimits(t, n.name)
 	if t.Since(meta.VersionQueueRules) {
 		t.M.DropPauses(n.name)
 	}
-	worker.ForgetDefaults(t.Core(), n.name)
+	worker.ForgetDefaults(t, n.name)
 	if s := t.M.FindSpace(n.name); s != nil {
 		for _, id := range s.Queues {
-			queues.In(t.Tx).Reset(t.M.QueueByID(id))
+			queues.Reset(t, t.M.QueueByID(id))
 		}
 	}
-	t.deleteRecord(n)
+	deleteRecord(t, n)
 }
 
 // removeKeys calls drop for the next page of records under a tag, and reports whether that page was
 // the last. These records are keyed by hash, so it has to visit those of all namespaces. An index
 // by namespace would add a write to every submission with a key.
-func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h record.KeyHash, stored []byte)) (done bool) {
+func removeKeys(
+	t *txn.Tx, n *namespace, tag byte, drop func(t *txn.Tx, namespace string, h record.KeyHash, stored []byte),
+) (done bool) {
 	var hashes []record.KeyHash
 	var records [][]byte
 	low := append(append([]byte{tag}, n.cursor[:]...), 0)
@@ -307,7 +306,7 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 			return false
 		}
 		t.Spend(txn.KeyCost)
-		drop(n.name, h, records[i])
+		drop(t, n.name, h, records[i])
 		n.cursor = h
 	}
 	done = len(hashes) < scansPerEntry
@@ -319,14 +318,14 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 
 // dropKeysOf deletes a job's idempotency key and unique key. removeKeys would miss them if an
 // earlier release stored them, because those records do not contain their namespace.
-func (t Tx) dropKeysOf(j *job.Job) {
+func dropKeysOf(t *txn.Tx, j *job.Job) {
 	if !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	if j.Key != "" {
-		submit.DropKeyOf(t.Core(), j)
+		submit.DropKeyOf(t, j)
 	}
 	if j.Opts.Unique != nil {
-		unique.In(t.Tx).DropKeyOf(j)
+		unique.DropKeyOf(t, j)
 	}
 }

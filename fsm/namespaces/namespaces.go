@@ -1,8 +1,8 @@
 // Package namespaces (server internals) enforces per-namespace quotas and deletes namespaces.
 //
 // A namespace exists as soon as anything is in it. It has a record only while it has a Quota or is
-// being deleted, and all such records are also kept in memory. Tx.SetNamespace sets the quotas, and
-// Tx.Admit applies them to every submission. Tx.DeleteNamespace starts a deletion, which a timer
+// being deleted, and all such records are also kept in memory. SetNamespace sets the quotas, and
+// Admit applies them to every submission. DeleteNamespace starts a deletion, which a timer
 // continues in limited steps while the namespace rejects new work.
 package namespaces
 
@@ -13,12 +13,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
@@ -50,12 +44,12 @@ func Load(m *kernel.Machine) {
 	m.SetFeatureMemory(txn.MemoryNamespaces, mem)
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryNamespaces).(*memory) }
+func memoryOf(m txn.MemoryOwner) *memory { return m.FeatureMemory(txn.MemoryNamespaces).(*memory) }
 
-func (t Tx) all() map[string]*namespace { return memoryOf(t.M).all }
+func allNamespaces(t *txn.Tx) map[string]*namespace { return memoryOf(t.M).all }
 
 // Flush stores the rate limiters that have changed since the last commit.
-func (t Tx) Flush() {
+func Flush(t *txn.Tx) {
 	m := memoryOf(t.M)
 	for _, n := range m.touched {
 		n.dirty = false

@@ -82,8 +82,8 @@ const (
 //
 // Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being
 // deleted).
-func (t Tx) SetNamespace(c *fsmpb.SetNamespace) txn.Answer {
-	n := t.all()[c.Name]
+func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
+	n := allNamespaces(t)[c.Name]
 	switch {
 	case !t.Since(meta.VersionNamespaces):
 		return txn.Reject(refusal.CodeInvalid,
@@ -97,13 +97,13 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
 		return txn.Answer{Refusal: n.beingDeleted()}
-	case n == nil && len(t.all()) >= namespacesMax:
+	case n == nil && len(allNamespaces(t)) >= namespacesMax:
 		return txn.Reject(refusal.CodeTooLarge,
 			"%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`",
 			namespacesMax)
 	}
 	if n == nil {
-		n = t.add(c.Name)
+		n = add(t, c.Name)
 	}
 	if c.Jobs != nil {
 		n.Jobs = c.GetJobs()
@@ -121,27 +121,27 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) txn.Answer {
 	}
 	if c.Slots != nil {
 		n.Slots = c.GetSlots()
-		queues.In(t.Tx).SetSlots(n.name, n.Slots)
+		queues.SetSlots(t, n.name, n.Slots)
 	}
 	if n.Quota == (Quota{}) {
-		t.deleteRecord(n)
+		deleteRecord(t, n)
 		return txn.Answer{}
 	}
 	t.Set(keyNamespace(n.name), n.encode())
 	return txn.Answer{}
 }
 
-func (t Tx) add(name string) *namespace {
+func add(t *txn.Tx, name string) *namespace {
 	n := &namespace{name: name, id: t.Index}
 	if t.Since(meta.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
 		n.id = t.NextSeq()
 	}
-	t.all()[name] = n
+	allNamespaces(t)[name] = n
 	return n
 }
 
-func (t Tx) deleteRecord(n *namespace) {
-	delete(t.all(), n.name)
+func deleteRecord(t *txn.Tx, n *namespace) {
+	delete(allNamespaces(t), n.name)
 	t.Del(keyNamespace(n.name))
 }
 
@@ -152,11 +152,11 @@ const retryMS = 1000
 // Admit applies a namespace's quotas to a new job. Jobs that the cluster has already committed to,
 // such as batch callbacks, are exempt. Jobs from webhooks and schedules are exempt from the rate
 // limit.
-func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *refusal.Refusal {
-	if len(t.all()) == 0 {
+func Admit(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *refusal.Refusal {
+	if len(allNamespaces(t)) == 0 {
 		return nil
 	}
-	n := t.all()[c.Namespace]
+	n := allNamespaces(t)[c.Namespace]
 	switch {
 	case n == nil:
 		return nil
@@ -177,11 +177,11 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *ref
 	if n.Rate == 0 || from == txn.FromWebhook || len(o.GetScheduleId()) > 0 {
 		return nil
 	}
-	return t.checkRate(n)
+	return checkRate(t, n)
 }
 
 // checkQuota rejects a submission if the namespace is at its quota of jobs or bytes.
-func (n *namespace) checkQuota(t Tx, used dispatch.Usage) *refusal.Refusal {
+func (n *namespace) checkQuota(t *txn.Tx, used dispatch.Usage) *refusal.Refusal {
 	var r *refusal.Refusal
 	switch {
 	case n.Jobs > 0 && used.Jobs >= n.Jobs:
@@ -208,7 +208,7 @@ func (n *namespace) checkQuota(t Tx, used dispatch.Usage) *refusal.Refusal {
 
 // checkRate counts a submission against the rate limit, or rejects it with the delay after which it
 // would be accepted.
-func (t Tx) checkRate(n *namespace) *refusal.Refusal {
+func checkRate(t *txn.Tx, n *namespace) *refusal.Refusal {
 	now := uint64(max(t.Now, 0)) * n.Rate
 	at := max(n.arrival, now)
 	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
@@ -233,27 +233,27 @@ func (t Tx) checkRate(n *namespace) *refusal.Refusal {
 }
 
 // AtQuota reports whether a namespace has reached its quota of unfinished jobs.
-func (t Tx) AtQuota(name string) bool {
-	n, s := t.all()[name], t.M.FindSpace(name)
+func AtQuota(t *txn.Tx, name string) bool {
+	n, s := allNamespaces(t)[name], t.M.FindSpace(name)
 	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
 }
 
-// SendSignal is signals.Tx.SendSignal, but rejects a new request while replies alone fill a quota of
+// SendSignal is signals.SendSignal, but rejects a new request while replies alone fill a quota of
 // bytes. Jobs that fill it are no reason to: they may need the request in order to finish.
-func (t Tx) SendSignal(c *fsmpb.SendSignal) txn.Answer {
-	if c.Request && t.repliesFillQuota(c.Namespace) && signals.In(t.Tx).IsNewRequest(c) {
+func SendSignal(t *txn.Tx, c *fsmpb.SendSignal) txn.Answer {
+	if c.Request && repliesFillQuota(t, c.Namespace) && signals.IsNewRequest(t, c) {
 		r := refusal.New(refusal.CodeOverBudget,
 			"stored replies fill the quota of bytes: free them with `fanfold namespace purge-replies %s`, or raise the quota", c.Namespace)
 		r.RetryAfterMS = retryMS
 		return txn.Answer{Refusal: r}
 	}
-	return signals.In(t.Tx).SendSignal(c)
+	return signals.SendSignal(t, c)
 }
 
 // repliesFillQuota reports whether a namespace's replies fill its own quota or the cluster's.
-func (t Tx) repliesFillQuota(name string) bool {
+func repliesFillQuota(t *txn.Tx, name string) bool {
 	quota := uint64(quotaMax)
-	if n := t.all()[name]; n != nil && n.Bytes > 0 {
+	if n := allNamespaces(t)[name]; n != nil && n.Bytes > 0 {
 		quota = n.Bytes
 	}
 	if b := t.M.ClusterQuota(); b != nil && b.Budget.Bytes > 0 {
@@ -271,8 +271,8 @@ func (t Tx) repliesFillQuota(name string) bool {
 }
 
 // Deleting rejects a command that would start work in a namespace that is being deleted.
-func (t Tx) Deleting(name string) *refusal.Refusal {
-	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(meta.VersionQueueRules) {
+func Deleting(t *txn.Tx, name string) *refusal.Refusal {
+	if n := allNamespaces(t)[name]; n != nil && n.stage != 0 && t.Since(meta.VersionQueueRules) {
 		return n.beingDeleted()
 	}
 	return nil

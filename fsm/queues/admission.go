@@ -33,10 +33,10 @@ const (
 // A job counts toward the quota of its first step's queue, but a drained queue rejects every graph
 // that uses it. The byte quota is checked only on admission, so results may take the usage beyond
 // it.
-func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
+func OverBudget(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 	total := *t.M.ClusterUsage()
 	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
-		if r := t.checkQuota(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
+		if r := checkQuota(t, &b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
 			if b.Budget.Bytes > 0 && total.Bytes >= b.Budget.Bytes {
 				r.Message += manage.KeptHint(t, "NAME")
 			}
@@ -51,7 +51,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 	if err != nil {
 		return nil // an invalid graph was rejected earlier
 	}
-	for i, name := range append(job.QueuesOf(graph), t.childQueues(graph)...) {
+	for i, name := range append(job.QueuesOf(graph), childQueues(t, graph)...) {
 		q := t.M.FindQueue(c.Namespace, name)
 		if q == nil || q.Control == nil {
 			continue
@@ -64,7 +64,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 		if i > 0 || Spares(&q.Control.Budget, q.Live, from) {
 			continue
 		}
-		if r := t.checkQuota(&q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
+		if r := checkQuota(t, &q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
 			return r
 		}
 	}
@@ -72,14 +72,14 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 }
 
 // childQueues lists the queues that a graph's child workflows use, at any depth.
-func (t Tx) childQueues(g *dag.Graph) (names []string) {
+func childQueues(t *txn.Tx, g *dag.Graph) (names []string) {
 	if !g.Parental() || !t.Since(meta.VersionQueueRules) {
 		return nil
 	}
 	for i := range g.Steps {
 		if encoded := g.Steps[i].Graph; len(encoded) > 0 {
 			if child, err := t.Graph(job.GraphHashOf([]byte(encoded)), []byte(encoded)); err == nil {
-				names = append(append(names, job.QueuesOf(child)...), t.childQueues(child)...)
+				names = append(append(names, job.QueuesOf(child)...), childQueues(t, child)...)
 			}
 		}
 	}
@@ -87,20 +87,20 @@ func (t Tx) childQueues(g *dag.Graph) (names []string) {
 }
 
 // ClusterAtQuota reports whether the cluster has reached its quota of unfinished jobs.
-func (t Tx) ClusterAtQuota() bool {
+func ClusterAtQuota(t *txn.Tx) bool {
 	b := t.M.ClusterQuota()
 	return b != nil && b.Budget.Jobs > 0 && t.M.ClusterUsage().Jobs >= b.Budget.Jobs
 }
 
 // Closed reports whether the queue of a job's first step is drained or has reached its job quota.
-func (t Tx) Closed(j *job.Job) bool {
+func Closed(t *txn.Tx, j *job.Job) bool {
 	q := t.Home(j)
 	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
 }
 
 // checkQuota rejects a submission if usage n has reached quota b. The error message names who as
 // the owner of the quota, and suggests the command in the argument how for raising it.
-func (t Tx) checkQuota(b *dispatch.Quota, n dispatch.Usage, who, how string) *refusal.Refusal {
+func checkQuota(t *txn.Tx, b *dispatch.Quota, n dispatch.Usage, who, how string) *refusal.Refusal {
 	var r *refusal.Refusal
 	switch {
 	case b.Jobs > 0 && n.Jobs >= b.Jobs:
@@ -125,7 +125,7 @@ func (t Tx) checkQuota(b *dispatch.Quota, n dispatch.Usage, who, how string) *re
 // SetBudget sets the quota of the whole cluster, for Client.SetBudget. It is idempotent.
 //
 // Refusals: INVALID.
-func (t Tx) SetBudget(c *fsmpb.SetBudget) txn.Answer {
+func SetBudget(t *txn.Tx, c *fsmpb.SetBudget) txn.Answer {
 	b, r := budgetOf(c.Budget)
 	if r != nil {
 		return txn.Answer{Refusal: r}
@@ -164,7 +164,7 @@ func checkQuotaAndRetention(c *fsmpb.SetQueue) *refusal.Refusal {
 }
 
 // setQuotaAndRetention applies the quota and the retention limits that a SetQueue command contains.
-func (t Tx) setQuotaAndRetention(q *dispatch.Queue, c *fsmpb.SetQueue) {
+func setQuotaAndRetention(t *txn.Tx, q *dispatch.Queue, c *fsmpb.SetQueue) {
 	if c.Success == nil && c.Failure == nil && c.Canceled == nil && c.Budget == nil {
 		return
 	}
@@ -172,7 +172,7 @@ func (t Tx) setQuotaAndRetention(q *dispatch.Queue, c *fsmpb.SetQueue) {
 	for i, p := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
 		if p != nil {
 			to, _ := retentionOf(p)
-			t.setRetention(q, dispatch.EndedStates[i], to)
+			setRetention(t, q, dispatch.EndedStates[i], to)
 		}
 	}
 	if c.Budget != nil {

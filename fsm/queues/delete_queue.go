@@ -14,18 +14,18 @@ import (
 // used again. Its record stays, because finished jobs and later steps of others refer to its ID.
 //
 // Refusals: NOT_FOUND, CONFLICT (it is in use).
-func (t Tx) DeleteQueue(c *fsmpb.DeleteQueue) txn.Answer {
-	if r := txn.RequireVersion(t.Core(), meta.VersionDeleteNames, "deleting a queue needs"); r != nil {
+func DeleteQueue(t *txn.Tx, c *fsmpb.DeleteQueue) txn.Answer {
+	if r := txn.RequireVersion(t, meta.VersionDeleteNames, "deleting a queue needs"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	q, r := t.knownQueue(c.Namespace, c.Queue)
+	q, r := knownQueue(t, c.Namespace, c.Queue)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if use := useOf(q, t.AllLimits()); use != "" {
 		return txn.Reject(refusal.CodeConflict, "queue %q still has %s", q.Name, use)
 	}
-	t.Reset(q)
+	Reset(t, q)
 	q.Deleted = true
 	return txn.Answer{}
 }

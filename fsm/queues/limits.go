@@ -24,16 +24,16 @@ const (
 // existing leases too; a window or rate limit counts only the grants since its creation.
 //
 // Refusals: INVALID, TOO_LARGE (too many limits or names).
-func (t Tx) SetLimit(c *fsmpb.SetLimit) txn.Answer {
-	if t.isPause(c.Limit) {
-		return t.pauseTask(c.Limit)
+func SetLimit(t *txn.Tx, c *fsmpb.SetLimit) txn.Answer {
+	if isPause(t, c.Limit) {
+		return pauseTask(t, c.Limit)
 	}
 	p, r := checkLimit(c.Limit)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) }); i >= 0 {
-		t.changeLimit(t.AllLimits()[i], p)
+		changeLimit(t, t.AllLimits()[i], p)
 		return txn.Answer{}
 	}
 	if len(t.AllLimits()) >= limitsMax {
@@ -48,11 +48,11 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) txn.Answer {
 	if r := t.M.CheckNames(p.Namespace, queues, kinds); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	t.createLimit(p)
+	createLimit(t, p)
 	return txn.Answer{}
 }
 
-func (t Tx) createLimit(p *fsmpb.Limit) {
+func createLimit(t *txn.Tx, p *fsmpb.Limit) {
 	l := &dispatch.Limit{
 		ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N,
 		Burst: p.Burst, Period: p.PeriodMs,
@@ -72,7 +72,7 @@ func (t Tx) createLimit(p *fsmpb.Limit) {
 }
 
 // SetSlots limits how many tasks of a namespace may run at a time. An n of 0 removes the limit.
-func (t Tx) SetSlots(namespace string, n uint64) {
+func SetSlots(t *txn.Tx, namespace string, n uint64) {
 	p := &fsmpb.Limit{
 		Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace,
 		Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n,
@@ -80,19 +80,19 @@ func (t Tx) SetSlots(namespace string, n uint64) {
 	i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) })
 	switch {
 	case i >= 0 && n == 0:
-		t.dropLimit(t.AllLimits()[i])
+		dropLimit(t, t.AllLimits()[i])
 	case i >= 0:
-		t.changeLimit(t.AllLimits()[i], p)
+		changeLimit(t, t.AllLimits()[i], p)
 	case n > 0:
-		t.createLimit(p)
+		createLimit(t, p)
 	}
 }
 
 // DropLimits removes the limits of a namespace.
-func (t Tx) DropLimits(namespace string) {
+func DropLimits(t *txn.Tx, namespace string) {
 	for _, l := range slices.Clone(t.AllLimits()) {
 		if l.Namespace == namespace {
-			t.dropLimit(l)
+			dropLimit(t, l)
 		}
 	}
 }
@@ -101,12 +101,12 @@ func (t Tx) DropLimits(namespace string) {
 // dispatched in the same entry.
 //
 // Refusals: NOT_FOUND, INVALID.
-func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) txn.Answer {
+func DeleteLimit(t *txn.Tx, c *fsmpb.DeleteLimit) txn.Answer {
 	if c.Limit == nil {
 		return txn.Reject(refusal.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
 	}
-	if t.isPause(c.Limit) {
-		return t.liftPauses(c.Limit)
+	if isPause(t, c.Limit) {
+		return liftPauses(t, c.Limit)
 	}
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
 		return txn.Reject(refusal.CodeInvalid,
@@ -119,11 +119,11 @@ func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) txn.Answer {
 			"there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them",
 			c.Limit.Name)
 	}
-	t.dropLimit(t.AllLimits()[i])
+	dropLimit(t, t.AllLimits()[i])
 	return txn.Answer{}
 }
 
-func (t Tx) dropLimit(l *dispatch.Limit) {
+func dropLimit(t *txn.Tx, l *dispatch.Limit) {
 	t.M.RemoveLimit(l)
 	t.LimitChanged(l)
 	for _, s := range l.States { // Order-independent: deletes from a sorted set.
@@ -135,7 +135,7 @@ func (t Tx) dropLimit(l *dispatch.Limit) {
 }
 
 // changeLimit updates the count, burst and period of a limit.
-func (t Tx) changeLimit(l *dispatch.Limit, p *fsmpb.Limit) {
+func changeLimit(t *txn.Tx, l *dispatch.Limit, p *fsmpb.Limit) {
 	l.N = p.N
 	l.Burst = p.Burst
 	l.Period = p.PeriodMs

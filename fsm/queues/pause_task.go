@@ -12,13 +12,13 @@ const maxOperatorPauses = 1000
 
 // isPause reports whether SetLimit or DeleteLimit is about the pauses of a task. Operators manage
 // them as a kind of limit, but they have no limit record, and end by themselves.
-func (t Tx) isPause(l *fsmpb.Limit) bool {
+func isPause(t *txn.Tx, l *fsmpb.Limit) bool {
 	return l.GetKind() == fsmpb.LimitKind_LIMIT_KIND_PAUSE && t.Since(meta.VersionPauses)
 }
 
 // pauseTask stops the dispatch of a task in all queues for the limit's period, counted from now.
-func (t Tx) pauseTask(l *fsmpb.Limit) txn.Answer {
-	kind, r := t.taskOfPause(l)
+func pauseTask(t *txn.Tx, l *fsmpb.Limit) txn.Answer {
+	kind, r := taskOfPause(t, l)
 	switch {
 	case r != nil:
 		return txn.Answer{Refusal: r}
@@ -34,8 +34,8 @@ func (t Tx) pauseTask(l *fsmpb.Limit) txn.Answer {
 }
 
 // liftPauses ends the pauses of a task. PerPartition selects those that handlers have reported.
-func (t Tx) liftPauses(l *fsmpb.Limit) txn.Answer {
-	kind, r := t.taskOfPause(l)
+func liftPauses(t *txn.Tx, l *fsmpb.Limit) txn.Answer {
+	kind, r := taskOfPause(t, l)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -49,13 +49,13 @@ func (t Tx) liftPauses(l *fsmpb.Limit) txn.Answer {
 
 // taskOfPause returns the ID of the task that a pause names. It rejects an unknown name, because
 // after a typo the operator would believe that a running task is stopped.
-func (t Tx) taskOfPause(l *fsmpb.Limit) (uint32, *refusal.Refusal) {
+func taskOfPause(t *txn.Tx, l *fsmpb.Limit) (uint32, *refusal.Refusal) {
 	if l.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK {
 		return 0, refusal.New(refusal.CodeInvalid,
 			"a pause applies to a task: for a queue, use `fanfold queue pause` and `fanfold queue resume`")
 	}
 	if l.Partition != "" {
-		if r := txn.RequireVersion(t.Core(), meta.VersionOperations, "pausing a partition needs"); r != nil {
+		if r := txn.RequireVersion(t, meta.VersionOperations, "pausing a partition needs"); r != nil {
 			return 0, r
 		}
 		if !refusal.ValidPartition(l.Partition) {

@@ -25,8 +25,8 @@ const (
 // the command extends it to the jobs that were queued in the meantime.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) txn.Answer {
-	q, r := t.knownQueue(c.Namespace, c.Queue)
+func PurgeQueue(t *txn.Tx, c *fsmpb.PurgeQueue) txn.Answer {
+	q, r := knownQueue(t, c.Namespace, c.Queue)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -37,17 +37,17 @@ func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) txn.Answer {
 		t.ClearTimer(k.PurgeDue, record.DutyPurgeQueue, purgeTimer(q))
 	}
 	k.PurgeSeq, k.PurgeCursor = t.LastSeq(), nil
-	t.continuePurge(q)
+	continuePurge(t, q)
 	return txn.Answer{}
 }
 
 func purgeTimer(q *dispatch.Queue) record.TaskRef { return record.TaskRef{Step: q.ID} }
 
 // FirePurgeQueue handles the timer that continues a purge.
-func (t Tx) FirePurgeQueue(q *dispatch.Queue) { t.continuePurge(q) }
+func FirePurgeQueue(t *txn.Tx, q *dispatch.Queue) { continuePurge(t, q) }
 
 // continuePurge does one entry's share of a purge, and schedules the rest.
-func (t Tx) continuePurge(q *dispatch.Queue) {
+func continuePurge(t *txn.Tx, q *dispatch.Queue) {
 	k := q.Control
 	prefix := record.BigEndian.AppendUint32([]byte{record.TagRunnable}, q.ID)
 	low := prefix
@@ -73,7 +73,7 @@ func (t Tx) continuePurge(q *dispatch.Queue) {
 		k.PurgeCursor = w.key
 		if j := t.Job(w.ref.Job); j != nil && !j.State.Ended() {
 			work += len(j.Steps)
-			t.purgeWaiting(q, j, w.ref)
+			purgeWaiting(t, q, j, w.ref)
 		}
 	}
 	k.PurgeDue = 0
@@ -88,22 +88,22 @@ func (t Tx) continuePurge(q *dispatch.Queue) {
 
 // purgeWaiting cancels a job if its task ref was queued before the purge started, and the job is
 // doing nothing but waiting in q.
-func (t Tx) purgeWaiting(q *dispatch.Queue, j *job.Job, ref record.TaskRef) {
+func purgeWaiting(t *txn.Tx, q *dispatch.Queue, j *job.Job, ref record.TaskRef) {
 	seq := j.Steps[ref.Step].Seq
 	if g := t.GroupOf(j, ref); g != nil {
 		seq = g.Seq
 	}
-	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) || t.exemptFromPurge(j) {
+	if seq > q.Control.PurgeSeq || !onlyWaits(t, j, q) || exemptFromPurge(t, j) {
 		return
 	}
 	j.Reason = job.CausePurged
-	workflow.CancelUnfinished(t.Core(), j, job.CausePurged)
-	workflow.End(t.Core(), j, record.JobCanceled)
+	workflow.CancelUnfinished(t, j, job.CausePurged)
+	workflow.End(t, j, record.JobCanceled)
 	q.Control.Purged++
 }
 
 // onlyWaits reports whether a job has no running task and no runnable task outside q.
-func (t Tx) onlyWaits(j *job.Job, q *dispatch.Queue) bool {
+func onlyWaits(t *txn.Tx, j *job.Job, q *dispatch.Queue) bool {
 	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s, sp := &j.Steps[i], &j.Plan.Steps[i]
@@ -130,7 +130,7 @@ func (t Tx) onlyWaits(j *job.Job, q *dispatch.Queue) bool {
 // exemptFromPurge reports whether a purge skips a job although none of its own tasks is running.
 // That is the case if it compensates another job, or if one of its steps waits for a child job, a
 // delay or a retry.
-func (t Tx) exemptFromPurge(j *job.Job) bool {
+func exemptFromPurge(t *txn.Tx, j *job.Job) bool {
 	if !t.Since(meta.VersionQueueRules) {
 		return false
 	}

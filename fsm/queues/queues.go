@@ -14,12 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
-
 // Checker adds the invariants of queues to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 

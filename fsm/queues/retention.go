@@ -33,7 +33,7 @@ const retireMax = 1000
 const indexPage = 50
 
 // JobEnded updates the usage counters for a job that has ended, and adds it to the retention index.
-func (t Tx) JobEnded(j *job.Job) {
+func JobEnded(t *txn.Tx, j *job.Job) {
 	q := t.Home(j)
 	if q.Live.Jobs == 0 && t.Since(meta.VersionEndOnce) {
 		t.RepairSoon()
@@ -45,18 +45,18 @@ func (t Tx) JobEnded(j *job.Job) {
 	t.TouchQueue(q)
 	if k := q.Keep(j.State); k.Bounded() {
 		t.Set(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID), nil)
-		t.checkRetention(q, j.State)
+		checkRetention(t, q, j.State)
 	}
 }
 
 // EndUndone removes an ended job from the usage counters and the retention index, because it is
 // being purged or retried.
-func (t Tx) EndUndone(j *job.Job) {
+func EndUndone(t *txn.Tx, j *job.Job) {
 	q := t.Home(j)
 	t.TallyOut(j)
 	if q.Keep(j.State).Bounded() {
 		t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
-		t.dropAside(q, j)
+		dropAside(t, q, j)
 	}
 }
 
@@ -66,18 +66,18 @@ func retainTimer(q *dispatch.Queue, s record.JobState) record.TaskRef {
 
 // checkRetention sets the retention timer for the next entry if the limit is exceeded. The timer's
 // handler checks the grace period.
-func (t Tx) checkRetention(q *dispatch.Queue, s record.JobState) {
+func checkRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	if k.Due > t.Now+1 && k.Overfull(q.EndedTally(s)) { // the timer waits for a grace period that no longer applies
 		t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 		k.Due = 0
 	}
 	if k.Due == 0 && k.Listed && k.Exceeded(q.EndedTally(s)) {
-		t.armRetention(q, s, k, t.Now+1)
+		armRetention(t, q, s, k, t.Now+1)
 	}
 }
 
-func (t Tx) armRetention(q *dispatch.Queue, s record.JobState, k *dispatch.Retention, due int64) {
+func armRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Retention, due int64) {
 	k.Due = due
 	t.SetTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 	t.SaveControl(q)
@@ -85,7 +85,7 @@ func (t Tx) armRetention(q *dispatch.Queue, s record.JobState, k *dispatch.Reten
 
 // setRetention changes a queue's retention limits for one job state. The caller must call
 // SaveControl.
-func (t Tx) setRetention(q *dispatch.Queue, s record.JobState, to dispatch.Retention) {
+func setRetention(t *txn.Tx, q *dispatch.Queue, s record.JobState, to dispatch.Retention) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	was := k.Bounded()
 	k.AgeMS = to.AgeMS
@@ -96,7 +96,7 @@ func (t Tx) setRetention(q *dispatch.Queue, s record.JobState, to dispatch.Reten
 		k.Cursor, k.From = record.JobID{}, 0
 		k.Listed = q.EndedTally(s).Jobs == 0
 		if !k.Listed {
-			t.armRetention(q, s, k, t.Now+1)
+			armRetention(t, q, s, k, t.Now+1)
 		}
 	case was && !k.Bounded():
 		if k.Due != 0 {
@@ -108,25 +108,25 @@ func (t Tx) setRetention(q *dispatch.Queue, s record.JobState, to dispatch.Reten
 		k.Cursor = record.JobID{}
 		k.Aside = dispatch.Usage{}
 	case was:
-		t.checkRetention(q, s)
+		checkRetention(t, q, s)
 	}
 }
 
 // FireRetain handles the retention timer: it continues to build the index, or else purges the
 // oldest jobs.
-func (t Tx) FireRetain(q *dispatch.Queue, s record.JobState) {
+func FireRetain(t *txn.Tx, q *dispatch.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	k.Due = 0
 	due := t.Now + 1
 	if !k.Listed {
-		t.buildIndex(q, s, k)
+		buildIndex(t, q, s, k)
 	} else {
-		due = max(due, t.purgeOldest(q, s, k))
+		due = max(due, purgeOldest(t, q, s, k))
 	}
 	// Purging a job can end another job of the queue, which may already have set the timer.
 	armed := k.Due != 0 && t.Since(meta.VersionEndOnce)
 	if !armed && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
-		t.armRetention(q, s, k, due)
+		armRetention(t, q, s, k, due)
 	}
 	t.SaveControl(q)
 }
@@ -139,7 +139,7 @@ type retained struct {
 
 // purgeOldest purges the oldest jobs while the limit is exceeded. If it stops at a job in its grace
 // period, it returns the end of that period, and otherwise 0.
-func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retention) int64 {
+func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Retention) int64 {
 	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
 		var page []retained
@@ -148,7 +148,7 @@ func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retent
 			page = append(page, retained{endedMS, id})
 		})
 		if len(page) == 0 { // the counters or the index are wrong
-			manage.Repair(t.Core())
+			manage.Repair(t)
 			if k.Exceeded(q.EndedTally(s)) {
 				k.Listed = false
 				k.Cursor = record.JobID{}
@@ -171,15 +171,15 @@ func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retent
 				continue
 			}
 			t.Retired++
-			if manage.StillNeeded(t.Core(), j) {
-				t.setAside(q, k, j)
+			if manage.StillNeeded(t, j) {
+				setAside(t, q, k, j)
 				continue
 			}
-			if t.setDescendantsAside(q, k, j) {
+			if setDescendantsAside(t, q, k, j) {
 				break // the page is outdated
 			}
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
-			manage.Purge(t.Core(), j)
+			manage.Purge(t, j)
 		}
 	}
 	return 0
@@ -187,13 +187,13 @@ func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retent
 
 // buildIndex continues the scan that indexes a queue's jobs in state s. Jobs that end during the
 // scan are indexed by JobEnded.
-func (t Tx) buildIndex(q *dispatch.Queue, s record.JobState, k *dispatch.Retention) {
+func buildIndex(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Retention) {
 	for t.Retired < retireMax && !k.Listed && !t.Spent() {
 		n := retireMax - t.Retired
 		if t.Since(meta.VersionEntryCost) {
 			n = min(n, indexPage)
 		}
-		page := t.JobsAfter(k.Cursor, n)
+		page := JobsAfter(t, k.Cursor, n)
 		for _, j := range page {
 			k.Cursor = j.ID
 			t.Retired++
@@ -201,10 +201,10 @@ func (t Tx) buildIndex(q *dispatch.Queue, s record.JobState, k *dispatch.Retenti
 			if j.State != s {
 				continue
 			}
-			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && t.asideRecord(q, j) == nil {
+			if p := t.M.PlanOf(t, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && asideRecord(t, q, j) == nil {
 				t.Set(record.KeyRetained(q.ID, s, j.FinishedMS, j.ID), nil)
 				if t.Since(meta.VersionKeepUnsettled) {
-					t.ExemptIfKept(t.Job(j.ID))
+					ExemptIfKept(t, t.Job(j.ID))
 				}
 			}
 		}
@@ -217,7 +217,7 @@ func (t Tx) buildIndex(q *dispatch.Queue, s record.JobState, k *dispatch.Retenti
 // JobsAfter returns the first n jobs with IDs greater than id, in order. It includes the changes
 // that are not committed yet, such as new jobs, because the result must not depend on how entries
 // are grouped into calls of Apply.
-func (t Tx) JobsAfter(id record.JobID, n int) []*job.Job {
+func JobsAfter(t *txn.Tx, id record.JobID, n int) []*job.Job {
 	var page []*job.Job
 	low := record.KeyJob(id)
 	if !id.IsZero() {
@@ -247,17 +247,17 @@ func (t Tx) JobsAfter(id record.JobID, n int) []*job.Job {
 // once it is no longer needed.
 
 // setAside exempts an ended job from its queue's retention limit. The caller must call SaveControl.
-func (t Tx) setAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) {
+func setAside(t *txn.Tx, q *dispatch.Queue, k *dispatch.Retention, j *job.Job) {
 	t.SpendJob(j)
 	t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
 	k.Aside.Add(j.Bytes)
-	t.recheckLater(q, j, j.Bytes)
+	recheckLater(t, q, j, j.Bytes)
 }
 
 // ExemptIfKept sets a job aside as soon as it has ended, if retention has to keep it. If that waited
 // until the job is the oldest, it would push out an older one first. The successful children of a
 // running job are too common to pay for a timer each, and are left to purgeOldest.
-func (t Tx) ExemptIfKept(j *job.Job) {
+func ExemptIfKept(t *txn.Tx, j *job.Job) {
 	mayBeKept := j.Derived() || j.Plan.Graph.Compensable()
 	if !mayBeKept || !j.State.Ended() {
 		return
@@ -270,10 +270,10 @@ func (t Tx) ExemptIfKept(j *job.Job) {
 	if j.State == record.JobSuccess {
 		kept = manage.WhyKept(t, j) != manage.NotKept
 	} else {
-		kept = manage.StillNeeded(t.Core(), j)
+		kept = manage.StillNeeded(t, j)
 	}
 	if kept && t.Get(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID)) != nil {
-		t.setAside(q, q.Keep(j.State), j)
+		setAside(t, q, q.Keep(j.State), j)
 		t.SaveControl(q)
 	}
 }
@@ -283,7 +283,7 @@ const maxTies = 100
 
 // setDescendantsAside sets the needed jobs aside that ended at the same time as j, and reports whether
 // there were any. The child whose failure has ended j is one of them, and comes after it in the index.
-func (t Tx) setDescendantsAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) (found bool) {
+func setDescendantsAside(t *txn.Tx, q *dispatch.Queue, k *dispatch.Retention, j *job.Job) (found bool) {
 	if g := j.Plan.Graph; j.State == record.JobSuccess || !g.Parental() && len(g.FunctionSteps()) == 0 || !t.Since(meta.VersionStableIDs) {
 		return false
 	}
@@ -295,16 +295,16 @@ func (t Tx) setDescendantsAside(q *dispatch.Queue, k *dispatch.Retention, j *job
 	})
 	t.Spend(txn.KeyCost * len(ties))
 	for _, id := range ties {
-		if c := t.Job(id); c != nil && c.State == j.State && c.FinishedMS == j.FinishedMS && manage.StillNeeded(t.Core(), c) {
-			t.setAside(q, k, c)
+		if c := t.Job(id); c != nil && c.State == j.State && c.FinishedMS == j.FinishedMS && manage.StillNeeded(t, c) {
+			setAside(t, q, k, c)
 			found = true
 		}
 	}
 	return found
 }
 
-func (t Tx) recheckLater(q *dispatch.Queue, j *job.Job, bytes uint64) {
-	due := manage.RecheckAt(t.Core(), j)
+func recheckLater(t *txn.Tx, q *dispatch.Queue, j *job.Job, bytes uint64) {
+	due := manage.RecheckAt(t, j)
 	e := record.NewEncoder(16)
 	e.Uint(bytes)
 	e.Int(due)
@@ -320,7 +320,7 @@ func decodeAside(b []byte) (bytes uint64, due int64) {
 }
 
 // asideRecord returns the record of a job that is set aside, or nil.
-func (t Tx) asideRecord(q *dispatch.Queue, j *job.Job) []byte {
+func asideRecord(t *txn.Tx, q *dispatch.Queue, j *job.Job) []byte {
 	if q.Keep(j.State).Aside.Jobs == 0 {
 		return nil
 	}
@@ -328,8 +328,8 @@ func (t Tx) asideRecord(q *dispatch.Queue, j *job.Job) []byte {
 }
 
 // dropAside removes the exemption of a job, if it has one.
-func (t Tx) dropAside(q *dispatch.Queue, j *job.Job) {
-	b := t.asideRecord(q, j)
+func dropAside(t *txn.Tx, q *dispatch.Queue, j *job.Job) {
+	b := asideRecord(t, q, j)
 	if b == nil {
 		return
 	}
@@ -342,26 +342,26 @@ func (t Tx) dropAside(q *dispatch.Queue, j *job.Job) {
 
 // FireNeeded returns a job to its queue's retention index if it is no longer needed. The timer may
 // be left over from a limit that was removed.
-func (t Tx) FireNeeded(id record.JobID) {
+func FireNeeded(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil || !j.State.Ended() {
 		return
 	}
 	t.SpendJob(j)
 	q := t.Home(j)
-	b := t.asideRecord(q, j)
+	b := asideRecord(t, q, j)
 	if b == nil {
 		return
 	}
 	switch bytes, due := decodeAside(b); {
 	case due > t.Now:
-	case manage.StillNeeded(t.Core(), j):
-		t.recheckLater(q, j, bytes)
+	case manage.StillNeeded(t, j):
+		recheckLater(t, q, j, bytes)
 	default:
-		t.dropAside(q, j)
+		dropAside(t, q, j)
 		t.Set(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID), nil)
 		q.Keep(j.State).From = 0
-		t.checkRetention(q, j.State)
+		checkRetention(t, q, j.State)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // necessary. Settings that the command omits keep their values.
 //
 // Refusals: INVALID, TOO_LARGE (too many queues or weights).
-func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
+func SetQueue(t *txn.Tx, c *fsmpb.SetQueue) txn.Answer {
 	if !refusal.ValidName(c.Namespace) || !refusal.ValidName(c.Queue) {
 		return txn.Reject(refusal.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
 	}
@@ -37,17 +37,17 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if r := cmp.Or(checkQuotaAndRetention(c), t.checkLatencyTarget(c), t.checkOrder(c)); r != nil {
+	if r := cmp.Or(checkQuotaAndRetention(c), checkLatencyTarget(t, c), checkOrder(t, c)); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
 	t.M.UseQueue(q)
-	t.setQuotaAndRetention(q, c)
+	setQuotaAndRetention(t, q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
 	}
 	if c.LatencyTargetMs != nil {
-		t.setLatencyTarget(q, c.GetLatencyTargetMs())
+		setLatencyTarget(t, q, c.GetLatencyTargetMs())
 	}
 	if c.StartedFirst != nil {
 		q.SetOrder(c.GetStartedFirst())
@@ -57,24 +57,24 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
 	return txn.Answer{}
 }
 
-func (t Tx) checkOrder(c *fsmpb.SetQueue) *refusal.Refusal {
+func checkOrder(t *txn.Tx, c *fsmpb.SetQueue) *refusal.Refusal {
 	if c.StartedFirst == nil {
 		return nil
 	}
-	return txn.RequireVersion(t.Core(), meta.VersionStartedFirst, "the order of a queue needs")
+	return txn.RequireVersion(t, meta.VersionStartedFirst, "the order of a queue needs")
 }
 
-func (t Tx) checkLatencyTarget(c *fsmpb.SetQueue) *refusal.Refusal {
+func checkLatencyTarget(t *txn.Tx, c *fsmpb.SetQueue) *refusal.Refusal {
 	if c.LatencyTargetMs == nil {
 		return nil
 	}
 	if ms := c.GetLatencyTargetMs(); ms != 0 && (ms < 1000 || ms > LimitPeriodMax) {
 		return refusal.New(refusal.CodeInvalid, "a latency target must be from 1 second to 30 days")
 	}
-	return txn.RequireVersion(t.Core(), meta.VersionOperations, "a latency target needs")
+	return txn.RequireVersion(t, meta.VersionOperations, "a latency target needs")
 }
 
-func (t Tx) setLatencyTarget(q *dispatch.Queue, ms int64) {
+func setLatencyTarget(t *txn.Tx, q *dispatch.Queue, ms int64) {
 	settings := t.Control(q)
 	settings.LatencyTargetMS = ms
 	if ms == 0 {
@@ -116,7 +116,7 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *refusal.Re
 }
 
 // setPaused stops or resumes the dispatch of a queue's tasks.
-func (t Tx) setPaused(q *dispatch.Queue, paused bool) {
+func setPaused(t *txn.Tx, q *dispatch.Queue, paused bool) {
 	q.Paused = paused
 	if !paused && q.Control != nil && q.Control.LatencyTargetMS != 0 {
 		q.Control.ResumedMS = t.Now
@@ -128,7 +128,7 @@ func (t Tx) setPaused(q *dispatch.Queue, paused bool) {
 
 // knownQueue returns the queue that an operator's command names. It rejects an unknown name instead
 // of creating the queue, because such a name is usually a typo.
-func (t Tx) knownQueue(namespace, name string) (*dispatch.Queue, *refusal.Refusal) {
+func knownQueue(t *txn.Tx, namespace, name string) (*dispatch.Queue, *refusal.Refusal) {
 	if q := t.M.FindQueue(namespace, name); q != nil && !q.Deleted {
 		return q, nil
 	}
@@ -142,25 +142,25 @@ func (t Tx) knownQueue(namespace, name string) (*dispatch.Queue, *refusal.Refusa
 // and queued tasks keep their positions. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PauseQueue(c *fsmpb.PauseQueue) txn.Answer {
-	return t.pauseOrResume(c.Namespace, c.Queue, true)
+func PauseQueue(t *txn.Tx, c *fsmpb.PauseQueue) txn.Answer {
+	return pauseOrResume(t, c.Namespace, c.Queue, true)
 }
 
 // ResumeQueue resumes the dispatch of a queue's tasks, for Client.ResumeQueue. Dispatch starts in
 // the same entry. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) ResumeQueue(c *fsmpb.ResumeQueue) txn.Answer {
-	return t.pauseOrResume(c.Namespace, c.Queue, false)
+func ResumeQueue(t *txn.Tx, c *fsmpb.ResumeQueue) txn.Answer {
+	return pauseOrResume(t, c.Namespace, c.Queue, false)
 }
 
-func (t Tx) pauseOrResume(namespace, name string, paused bool) txn.Answer {
-	q, r := t.knownQueue(namespace, name)
+func pauseOrResume(t *txn.Tx, namespace, name string, paused bool) txn.Answer {
+	q, r := knownQueue(t, namespace, name)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if q.Paused != paused {
-		t.setPaused(q, paused)
+		setPaused(t, q, paused)
 	}
 	return txn.Answer{}
 }
@@ -169,19 +169,19 @@ func (t Tx) pauseOrResume(namespace, name string, paused bool) txn.Answer {
 // that are queued, and those that running jobs add later, still run. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) DrainQueue(c *fsmpb.DrainQueue) txn.Answer {
-	return t.setDraining(c.Namespace, c.Queue, true)
+func DrainQueue(t *txn.Tx, c *fsmpb.DrainQueue) txn.Answer {
+	return setDraining(t, c.Namespace, c.Queue, true)
 }
 
 // UndrainQueue makes a queue accept new jobs again, for Client.UndrainQueue. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) UndrainQueue(c *fsmpb.UndrainQueue) txn.Answer {
-	return t.setDraining(c.Namespace, c.Queue, false)
+func UndrainQueue(t *txn.Tx, c *fsmpb.UndrainQueue) txn.Answer {
+	return setDraining(t, c.Namespace, c.Queue, false)
 }
 
-func (t Tx) setDraining(namespace, name string, draining bool) txn.Answer {
-	q, r := t.knownQueue(namespace, name)
+func setDraining(t *txn.Tx, namespace, name string, draining bool) txn.Answer {
+	q, r := knownQueue(t, namespace, name)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -193,9 +193,9 @@ func (t Tx) setDraining(namespace, name string, draining bool) txn.Answer {
 }
 
 // Reset restores the default settings of a queue.
-func (t Tx) Reset(q *dispatch.Queue) {
+func Reset(t *txn.Tx, q *dispatch.Queue) {
 	if q.Paused {
-		t.setPaused(q, false)
+		setPaused(t, q, false)
 	}
 	q.AgeingMS, q.Weights = 0, nil
 	q.SetOrder(false)
@@ -207,7 +207,7 @@ func (t Tx) Reset(q *dispatch.Queue) {
 	q.Control.LatencyTargetMS = 0
 	q.Control.ResumedMS = 0
 	for _, s := range dispatch.EndedStates {
-		t.setRetention(q, s, dispatch.Retention{})
+		setRetention(t, q, s, dispatch.Retention{})
 	}
 	t.SaveControl(q)
 }

@@ -29,7 +29,7 @@ const (
 )
 
 // usesWallClock reports whether a schedule follows the wall clock, which can be set back.
-func (t Tx) usesWallClock(s *schedule) bool {
+func usesWallClock(t *txn.Tx, s *schedule) bool {
 	return s.everyMS == 0 && t.Since(meta.VersionTwoClocks)
 }
 
@@ -74,18 +74,18 @@ func (a *progress) findNext(s *schedule) {
 }
 
 // WallSetBack starts a scan that adjusts all schedules to a wall clock that was set back.
-func (t Tx) WallSetBack() { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef{}) }
+func WallSetBack(t *txn.Tx) { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef{}) }
 
 // FireSetBack continues that scan with the schedules whose IDs follow the given one.
-func (t Tx) FireSetBack(after ScheduleID) {
+func FireSetBack(t *txn.Tx, after ScheduleID) {
 	var ids []ScheduleID
 	t.Ascend(append(keyProgress(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
 		ids = append(ids, ScheduleID(k[1:17]))
 	})
 	t.Spend(txn.KeyCost * len(ids))
 	for _, id := range ids {
-		if a := t.progress(id); a != nil && a.last > t.Wall && !a.paused {
-			t.rewind(t.schedule(a.namespace, a.name), a)
+		if a := loadProgress(t, id); a != nil && a.last > t.Wall && !a.paused {
+			rewind(t, loadSchedule(t, a.namespace, a.name), a)
 		}
 	}
 	if len(ids) == SetBackMax {
@@ -96,14 +96,14 @@ func (t Tx) FireSetBack(after ScheduleID) {
 // rewind makes a schedule whose last run is now in the future continue from the present. If the
 // current pass includes the present, its runs were already handled, and the schedule just waits for
 // the clock to catch up.
-func (t Tx) rewind(s *schedule, a *progress) {
-	if !t.usesWallClock(s) || a.since <= t.Wall {
+func rewind(t *txn.Tx, s *schedule, a *progress) {
+	if !usesWallClock(t, s) || a.since <= t.Wall {
 		return
 	}
 	a.startPass(t.Wall - 1) // minus 1, so that a run that is due in this millisecond fires
 	a.catchUpUntil = 0
 	a.findNext(s)
-	t.arm(s, a)
+	arm(t, s, a)
 }
 
 func (a *progress) encodePasses(e *record.Encoder) {

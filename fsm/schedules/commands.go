@@ -23,25 +23,25 @@ import (
 // Repeating the command changes only the update time.
 //
 // Refusals: INVALID, TOO_LARGE (graph, input or number of schedules), TYPE_MISMATCH.
-func (t Tx) SetSchedule(c *fsmpb.SetSchedule) txn.Answer {
+func SetSchedule(t *txn.Tx, c *fsmpb.SetSchedule) txn.Answer {
 	s, r := newSchedule(c)
 	if r == nil {
-		r = t.checkScheduledJob(s, c)
+		r = checkScheduledJob(t, s, c)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	s.createdMS, s.updatedMS = t.Now, t.Now
 	s.byName = c.ByName && t.Since(meta.VersionCatalog)
-	old := t.schedule(s.namespace, s.name)
+	old := loadSchedule(t, s.namespace, s.name)
 	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
 		return txn.Reject(refusal.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}
-	t.chooseRules(s, old, c.ZoneRelease)
+	chooseRules(t, s, old, c.ZoneRelease)
 	if old != nil {
-		t.keepStart(s, old)
+		keepStart(t, s, old)
 		if !s.sameTimes(old) {
-			t.fireJittered(old, t.progress(old.id))
+			fireJittered(t, old, loadProgress(t, old.id))
 		}
 	}
 	if s.everyMS > 0 && s.startMS+s.endMS != 0 {
@@ -59,39 +59,39 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) txn.Answer {
 		s.id = ScheduleID(sum[:16])
 	}
 	record.Must(s.derive()) // newSchedule has already run it
-	warnCronProblem(t.M, s.namespace, s.name, s.cron)
+	warnCronProblem(t.M.Logger(), s.namespace, s.name, s.cron)
 	t.Set(keySchedule(s.namespace, s.name), s.encode())
-	t.cache(s)
+	cache(t, s)
 	if old == nil {
 		t.Set(keyProgress(s.id), nil) // a placeholder until Flush, because FireSetBack scans these keys
-		a := t.track(&progress{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
+		a := track(t, &progress{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
 		t.Counters().SchedulesCreated++
-		t.restart(s, a)
+		restart(t, s, a)
 		return txn.Answer{}
 	}
-	a := t.progress(s.id)
+	a := loadProgress(t, s.id)
 	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.overlap != old.overlap && a.waiting != 0 {
-		t.dropWaiting(a) // the new policy has no waiting run
+		dropWaiting(t, a) // the new policy has no waiting run
 	}
 	if !s.sameTimes(old) {
-		t.restart(s, a)
+		restart(t, s, a)
 	}
 	return txn.Answer{Existing: true}
 }
 
 // restart starts a schedule's sequence of runs from the current time.
-func (t Tx) restart(s *schedule, a *progress) {
-	if t.usesWallClock(s) {
+func restart(t *txn.Tx, s *schedule, a *progress) {
+	if usesWallClock(t, s) {
 		a.startPass(t.Wall)
 	}
-	a.last = t.clock(s)
+	a.last = clock(t, s)
 	a.catchUpUntil = 0
 	a.next = 0
 	a.dirty = true
 	if !a.paused {
 		a.findNext(s)
 	}
-	t.arm(s, a)
+	arm(t, s, a)
 }
 
 func (s *schedule) sameTimes(o *schedule) bool {
@@ -140,7 +140,7 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *refusal.Refusal) {
 }
 
 // checkScheduledJob rejects a schedule whose jobs would all be rejected.
-func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *refusal.Refusal {
+func checkScheduledJob(t *txn.Tx, s *schedule, c *fsmpb.SetSchedule) *refusal.Refusal {
 	switch {
 	case c.Input.GetBlob() != nil || len(s.input) > job.MaxInline:
 		return refusal.New(refusal.CodeTooLarge,
@@ -161,7 +161,7 @@ func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *refusal.Refusa
 		return refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
 	s.workflow = graph.Name
-	if r := submit.CheckTaskTypes(t.Core(), graph, s.namespace); r != nil {
+	if r := submit.CheckTaskTypes(t, graph, s.namespace); r != nil {
 		return r
 	}
 	return t.M.CheckNames(s.namespace, job.QueuesOf(graph), job.KindsOf(graph))
@@ -174,7 +174,7 @@ const nowToleranceMS = 60_000
 // keepStart preserves the phase of an interval schedule that is set again with a start time of
 // "now". Applications do that on every startup. Without this, an application that restarts more
 // often than the interval would never get a run.
-func (t Tx) keepStart(s, old *schedule) {
+func keepStart(t *txn.Tx, s, old *schedule) {
 	near := s.startMS > t.Wall-nowToleranceMS && s.startMS < t.Wall+nowToleranceMS
 	if t.Since(meta.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
 		s.startMS = old.startMS
@@ -183,10 +183,10 @@ func (t Tx) keepStart(s, old *schedule) {
 
 // fireJittered fires a run whose time has come but that is still delayed by jitter, before the
 // schedule's times are changed.
-func (t Tx) fireJittered(old *schedule, a *progress) {
-	if t.Since(meta.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) && a.due != held {
-		t.disarm(a)
-		t.FireTick(a.id)
+func fireJittered(t *txn.Tx, old *schedule, a *progress) {
+	if t.Since(meta.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= clock(t, old) && a.due > clock(t, old) && a.due != held {
+		disarm(t, a)
+		FireTick(t, a.id)
 	}
 }
 
@@ -196,12 +196,12 @@ func (t Tx) fireJittered(old *schedule, a *progress) {
 // changes nothing.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) txn.Answer {
-	s := t.schedule(c.Namespace, c.Name)
+func PauseSchedule(t *txn.Tx, c *fsmpb.PauseSchedule) txn.Answer {
+	s := loadSchedule(t, c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
 	}
-	a := t.progress(s.id)
+	a := loadProgress(t, s.id)
 	switch {
 	case !c.Resume:
 		a.paused = true
@@ -209,11 +209,11 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) txn.Answer {
 		a.next = 0
 		a.catchUpUntil = 0
 		a.dirty = true
-		t.disarm(a)
-		t.dropWaiting(a)
+		disarm(t, a)
+		dropWaiting(t, a)
 	case a.paused:
 		a.paused, a.note = false, ""
-		t.restart(s, a)
+		restart(t, s, a)
 	}
 	return txn.Answer{}
 }
@@ -221,18 +221,18 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) txn.Answer {
 // DeleteSchedule deletes a schedule, for Client.DeleteSchedule. Its running jobs continue.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) txn.Answer {
-	s := t.schedule(c.Namespace, c.Name)
+func DeleteSchedule(t *txn.Tx, c *fsmpb.DeleteSchedule) txn.Answer {
+	s := loadSchedule(t, c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
 	}
-	a := t.progress(s.id)
-	t.disarm(a)
-	t.clearRelease(a)
+	a := loadProgress(t, s.id)
+	disarm(t, a)
+	clearRelease(t, a)
 	a.deleted = true
 	t.Del(keyProgress(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
-	t.memory().decoded.Delete([2]string{s.namespace, s.name})
+	memoryOf(t).decoded.Delete([2]string{s.namespace, s.name})
 	t.Counters().SchedulesDeleted++
 	return txn.Answer{}
 }
@@ -245,13 +245,13 @@ func unknownSchedule(namespace, name string) txn.Answer {
 
 // RemoveSome deletes at most the given number of a namespace's schedules, and returns how many it
 // deleted.
-func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
+func RemoveSome(t *txn.Tx, namespace string, limit int) (removed int) {
 	var names []string
 	low := keySchedule(namespace, "")
 	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) { names = append(names, string(k[len(low):])) })
 	for _, name := range names {
 		t.Spend(4 * txn.KeyCost)
-		t.DeleteSchedule(&fsmpb.DeleteSchedule{Namespace: namespace, Name: name})
+		DeleteSchedule(t, &fsmpb.DeleteSchedule{Namespace: namespace, Name: name})
 	}
 	return len(names)
 }
@@ -263,8 +263,8 @@ func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 //
 // Refusals: NOT_FOUND, INVALID, CONFLICT (the ID belongs to an unrelated job), and those of
 // SubmitJob.
-func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) txn.Answer {
-	s := t.schedule(c.Namespace, c.Name)
+func TriggerSchedule(t *txn.Tx, c *fsmpb.TriggerSchedule) txn.Answer {
+	s := loadSchedule(t, c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
 	}
@@ -283,9 +283,9 @@ func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) txn.Answer {
 	}
 	at := s.fromWall(t.Clock(), c.TickMs)
 	if at == 0 {
-		at = t.clock(s)
+		at = clock(t, s)
 	}
-	return t.submitRun(s, t.progress(s.id), at, id, TickTriggered)
+	return submitRun(t, s, loadProgress(t, s.id), at, id, TickTriggered)
 }
 
 // Limits of one BackfillSchedule command.
@@ -302,8 +302,8 @@ const (
 // whose job is rejected. Answer.NextMS is then the time at which to continue.
 //
 // Refusals: NOT_FOUND, INVALID, and those of SubmitJob if the job of the first run is rejected.
-func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) txn.Answer {
-	s := t.schedule(c.Namespace, c.Name)
+func BackfillSchedule(t *txn.Tx, c *fsmpb.BackfillSchedule) txn.Answer {
+	s := loadSchedule(t, c.Namespace, c.Name)
 	switch {
 	case s == nil:
 		return unknownSchedule(c.Namespace, c.Name)
@@ -312,7 +312,7 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) txn.Answer {
 	case c.ToMs > t.Wall:
 		return txn.Reject(refusal.CodeInvalid, "a backfill cannot end in the future: the time now is %d", t.Wall)
 	}
-	a, ans := t.progress(s.id), txn.Answer{}
+	a, ans := loadProgress(t, s.id), txn.Answer{}
 	steps := 0
 	from, to := s.fromWall(t.Clock(), c.FromMs), s.fromWall(t.Clock(), c.ToMs)
 	for at := s.after(from - 1); at != 0 && at < to; at = s.after(at) {
@@ -320,7 +320,7 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) txn.Answer {
 			ans.NextMS = s.toWall(t.Clock(), at)
 			break
 		}
-		result := t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
+		result := submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
 		switch {
 		case result.Refusal != nil && ans.Made+ans.Present == 0:
 			return result
@@ -331,7 +331,7 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) txn.Answer {
 			ans.Present++
 		default:
 			ans.Made++
-			t.markBackfill(a, result.Job)
+			markBackfill(t, a, result.Job)
 			steps += len(t.Job(result.Job).Steps)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/cron"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"log/slog"
 )
 
 // Older releases could store a cron expression whose day of week is a step from 7, such as 7/2,
@@ -22,9 +23,9 @@ func cronProblem(namespace, name, text string) string {
 }
 
 // warnCronProblem logs the result of cronProblem, if there is one.
-func warnCronProblem(m *kernel.Machine, namespace, name, text string) {
+func warnCronProblem(log *slog.Logger, namespace, name, text string) {
 	if problem := cronProblem(namespace, name, text); problem != "" {
-		m.Logger().Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
+		log.Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
 	}
 }
 
@@ -47,7 +48,7 @@ func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err er
 		}
 		n--
 		ns, name := parseSchedule(k)
-		warnCronProblem(m, ns, name, storedCron(b))
+		warnCronProblem(m.Logger(), ns, name, storedCron(b))
 		return true
 	})
 	return next, nil

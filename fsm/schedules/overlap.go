@@ -16,40 +16,40 @@ import (
 
 // JobEnded records a run's result, and stops counting its job as running. From VersionSettled it
 // leaves the latter to JobSettled, because the job may need compensation first.
-func (t Tx) JobEnded(j *job.Job) {
-	t.recordResult(j)
+func JobEnded(t *txn.Tx, j *job.Job) {
+	recordResult(t, j)
 	if !t.Since(meta.VersionSettled) {
-		t.jobOver(j)
+		jobOver(t, j)
 	}
 }
 
 // JobSettled stops counting an ended job as running once its family is idle.
-func (t Tx) JobSettled(j *job.Job) {
+func JobSettled(t *txn.Tx, j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) == 16 && t.Since(meta.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
-		t.jobOver(j)
+		jobOver(t, j)
 	}
 }
 
 // replaceRunning implements the overlap policy CANCEL_OLD. It cancels the running jobs and starts
 // the run, or makes the run wait until those jobs have stopped and are compensated. It returns
 // false if there are more jobs to cancel.
-func (t Tx) replaceRunning(s *schedule, a *progress, at int64) bool {
-	t.dropWaiting(a) // the newest run wins
-	if !t.cancelRunning(s, a) {
+func replaceRunning(t *txn.Tx, s *schedule, a *progress, at int64) bool {
+	dropWaiting(t, a) // the newest run wins
+	if !cancelRunning(t, s, a) {
 		return false
 	}
-	if !t.busy(a) {
-		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	if !busy(t, a) {
+		submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 		return true
 	}
-	t.wait(a, at)
+	wait(t, a, at)
 	return true
 }
 
 // cancelRunning cancels a schedule's unfinished jobs, oldest first, except those of backfills. It
 // reports false if it stopped early because of the entry's limits.
-func (t Tx) cancelRunning(s *schedule, a *progress) bool {
+func cancelRunning(t *txn.Tx, s *schedule, a *progress) bool {
 	var page []record.JobID
 	spared := map[record.JobID]bool{}
 	add := func(k, v []byte) {
@@ -76,7 +76,7 @@ func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 			if !j.State.Ended() { // an ended job stays in the index, so counting it could prevent progress
 				canceled++
 			}
-			t.cancelForNext(s, j)
+			cancelForNext(t, s, j)
 		}
 		if len(page) < cancelMax {
 			return true
@@ -89,27 +89,27 @@ func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 }
 
 // markBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
-func (t Tx) markBackfill(a *progress, id record.JobID) {
+func markBackfill(t *txn.Tx, a *progress, id record.JobID) {
 	if key := keyRunning(a.id, id); t.Since(meta.VersionQueueRules) && t.Get(key) != nil {
 		t.Set(key, []byte{1})
 	}
 }
 
-func (t Tx) cancelForNext(s *schedule, j *job.Job) {
+func cancelForNext(t *txn.Tx, s *schedule, j *job.Job) {
 	reason := fmt.Sprintf("the next tick of schedule %s is due", s.name)
 	if !j.State.Ended() || !t.Since(meta.VersionFamilyRetry) {
 		j.Reason = reason
-		workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
-		workflow.End(t.Core(), j, record.JobCanceled)
+		workflow.CancelUnfinished(t, j, "JOB_CANCELED")
+		workflow.End(t, j, record.JobCanceled)
 	}
-	manage.CancelRetriedChildren(t.Core(), j, reason)
+	manage.CancelRetriedChildren(t, j, reason)
 }
 
-func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
+func overlaps(t *txn.Tx, a *progress) bool { return busy(t, a) || a.waiting != 0 }
 
 // cancelOld implements CANCEL_OLD before VersionSettled. It cancels the running jobs of a schedule,
 // oldest first, and reports whether none is left.
-func (t Tx) cancelOld(s *schedule, a *progress) bool {
+func cancelOld(t *txn.Tx, s *schedule, a *progress) bool {
 	prefix := keyRunning(a.id, record.JobID{})[:17]
 	var old []record.JobID
 	t.Head(prefix, cancelMax, func(k, _ []byte) {
@@ -120,15 +120,15 @@ func (t Tx) cancelOld(s *schedule, a *progress) bool {
 		if n > 0 && t.Spent() {
 			break
 		}
-		t.cancelForNext(s, t.Job(id))
+		cancelForNext(t, s, t.Job(id))
 	}
 	return a.running == 0
 }
 
 // FireRelease starts the waiting run. If another job of the schedule has started in the meantime,
 // for example by a trigger, the run waits for that one too.
-func (t Tx) FireRelease(id ScheduleID) {
-	a := t.progress(id)
+func FireRelease(t *txn.Tx, id ScheduleID) {
+	a := loadProgress(t, id)
 	a.release, a.dirty = 0, true
 	if a.running > 0 {
 		return
@@ -138,27 +138,27 @@ func (t Tx) FireRelease(id ScheduleID) {
 		t.HoldTimer(record.DutyRelease, a.id.ref())
 		return
 	}
-	if t.busy(a) {
+	if busy(t, a) {
 		a.release = t.Now + stopRecheckMS
 		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
 		return
 	}
 	at := a.waiting
 	a.waiting = 0
-	s := t.schedule(a.namespace, a.name)
-	t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
-	t.continueCatchUp(s, a, at)
+	s := loadSchedule(t, a.namespace, a.name)
+	submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	continueCatchUp(t, s, a, at)
 }
 
 // JobRuns counts a job of a schedule as running, when it is created, or when it or a member of its
 // family is retried.
-func (t Tx) JobRuns(j *job.Job) {
+func JobRuns(t *txn.Tx, j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 || j.HasRetriedMembers(t) { // in the second case it is counted already
 		return
 	}
 	t.Set(keyRunning(ScheduleID(id), j.ID), nil)
-	if a := t.progress(ScheduleID(id)); a != nil {
+	if a := loadProgress(t, ScheduleID(id)); a != nil {
 		a.running++
 		a.dirty = true
 	}
@@ -166,24 +166,24 @@ func (t Tx) JobRuns(j *job.Job) {
 
 // jobOver stops counting a job as running. A run that waited for it is started by a timer, because
 // the caller is in the middle of ending a job.
-func (t Tx) jobOver(j *job.Job) {
+func jobOver(t *txn.Tx, j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 {
 		return
 	}
 	t.Del(keyRunning(ScheduleID(id), j.ID))
-	a := t.progress(ScheduleID(id))
+	a := loadProgress(t, ScheduleID(id))
 	if a == nil {
 		return
 	}
 	a.running--
 	a.dirty = true
-	t.noteStopping(a, j)
-	t.releaseWaiting(a)
+	noteStopping(t, a, j)
+	releaseWaiting(t, a)
 }
 
 // releaseWaiting sets the timer that starts the waiting run, if no job is running.
-func (t Tx) releaseWaiting(a *progress) {
+func releaseWaiting(t *txn.Tx, a *progress) {
 	if a.running == 0 && a.waiting != 0 && a.release == 0 {
 		a.release = t.Now
 		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
@@ -191,17 +191,17 @@ func (t Tx) releaseWaiting(a *progress) {
 }
 
 // dropWaiting skips the waiting run, if there is one.
-func (t Tx) dropWaiting(a *progress) {
+func dropWaiting(t *txn.Tx, a *progress) {
 	if a.waiting == 0 {
 		return
 	}
-	t.skippedTick(a, a.waiting, "")
+	skippedTick(t, a, a.waiting, "")
 	a.waiting = 0
-	t.clearRelease(a)
+	clearRelease(t, a)
 }
 
 // clearRelease removes the timer that starts the waiting run, if there is one.
-func (t Tx) clearRelease(a *progress) {
+func clearRelease(t *txn.Tx, a *progress) {
 	if a.release == held {
 		t.ClearHeldTimer(record.DutyRelease, a.id.ref())
 	} else if a.release != 0 {
@@ -219,27 +219,27 @@ const stopRecheckMS = 50
 
 // noteStopping records a job that has ended and needs no more compensation, but that a worker is
 // still running.
-func (t Tx) noteStopping(a *progress, j *job.Job) {
+func noteStopping(t *txn.Tx, a *progress, j *job.Job) {
 	if j.State == record.JobSuccess || !t.Since(meta.VersionQueueRules) {
 		return
 	}
-	a.stopping = append(a.stopping, manage.StoppingJobs(t.Core(), j.ID)...)
+	a.stopping = append(a.stopping, manage.StoppingJobs(t, j.ID)...)
 	a.stopping = a.stopping[max(0, len(a.stopping)-cancelMax):]
 }
 
 // busy reports whether a job of the schedule is unfinished, being compensated or still stopping.
-func (t Tx) busy(a *progress) bool {
-	for len(a.stopping) > 0 && !workflow.HasRevokedAttempts(t.Core(), a.stopping[0]) {
+func busy(t *txn.Tx, a *progress) bool {
+	for len(a.stopping) > 0 && !workflow.HasRevokedAttempts(t, a.stopping[0]) {
 		a.stopping, a.dirty = slices.Delete(a.stopping, 0, 1), true
 	}
 	return a.running > 0 || len(a.stopping) > 0
 }
 
 // wait records the run that is scheduled for the given time as the schedule's waiting run.
-func (t Tx) wait(a *progress, at int64) {
+func wait(t *txn.Tx, a *progress, at int64) {
 	a.waiting = at
 	a.addRecent(tick{tick: at, at: t.Now, outcome: TickWaiting})
-	t.releaseWaiting(a) // if the jobs have ended and are only stopping, nothing else would wake it
+	releaseWaiting(t, a) // if the jobs have ended and are only stopping, nothing else would wake it
 }
 
 // HoldingJob is the oldest job that blocks a schedule's runs under its overlap policy: it is
@@ -254,21 +254,21 @@ type HoldingJob struct {
 }
 
 // runningJob returns the oldest job that a schedule counts as running, or the zero ID.
-func (t Tx) runningJob(id ScheduleID) (oldest record.JobID) {
+func runningJob(t *txn.Tx, id ScheduleID) (oldest record.JobID) {
 	prefix := keyRunning(id, record.JobID{})[:17]
 	t.Head(prefix, 1, func(k, _ []byte) { _, oldest = parseRunning(k) })
 	return oldest
 }
 
 // skipReason describes the job that caused a run to be skipped.
-func (t Tx) skipReason(a *progress) string {
+func skipReason(t *txn.Tx, a *progress) string {
 	if a.running == 0 && len(a.stopping) > 0 {
 		return "a worker was still running job " + a.stopping[0].String()
 	}
 	if !t.Since(meta.VersionScheduleBlocker) || a.running == 0 {
 		return ""
 	}
-	id := t.runningJob(a.id)
+	id := runningJob(t, a.id)
 	if t.Since(meta.VersionSettled) && t.Job(id).State.Ended() {
 		if t.Job(id).HasRetriedMembers(t) {
 			return "a retried child or compensation of job " + id.String() + " was unfinished"

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -15,12 +16,12 @@ import (
 // MayOverlap rejects running the family of top again while another job of its schedule counts as
 // running, unless the overlap policy allows that. It never cancels that job, even under CANCEL_OLD,
 // where the newer run wins.
-func (t Tx) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
+func MayOverlap(t *txn.Tx, f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	id := top.FamilySchedule()
 	if len(id) != 16 || !f.Since(meta.VersionFamilyRetry) {
 		return nil
 	}
-	a := t.progress(ScheduleID(id))
+	a := loadProgress(t, ScheduleID(id))
 	if a == nil {
 		return nil
 	}
@@ -29,11 +30,11 @@ func (t Tx) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
 		_, j := parseRunning(k)
 		running = append(running, j)
 	})
-	revoked := func() []record.JobID { return manage.JobsWithRevokedLeases(t.Core()) }
-	return mayOverlap(f, top.ID, t.schedule(a.namespace, a.name), a, running, revoked)
+	revoked := func() []record.JobID { return manage.JobsWithRevokedLeases(t) }
+	return mayOverlap(f, top.ID, loadSchedule(t, a.namespace, a.name), a, running, revoked)
 }
 
-// MayOverlap is Tx.MayOverlap for the dry run of a retry.
+// MayOverlap is the function MayOverlap for the dry run of a retry.
 func (v View) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	id := top.FamilySchedule()
 	if len(id) != 16 || !f.Since(meta.VersionFamilyRetry) {

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -50,12 +51,12 @@ func decodeResult(d *record.Decoder) (r result) {
 }
 
 // recordResult is called when a job has ended.
-func (t Tx) recordResult(j *job.Job) {
+func recordResult(t *txn.Tx, j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != len(ScheduleID{}) || j.Derived() || !t.Since(meta.VersionRunResults) {
 		return
 	}
-	a := t.progress(ScheduleID(id))
+	a := loadProgress(t, ScheduleID(id))
 	if a == nil {
 		return
 	}
@@ -71,12 +72,12 @@ func (t Tx) recordResult(j *job.Job) {
 }
 
 // JobPurged keeps a run that a fork has replaced from counting as failed again once its job is gone.
-func (t Tx) JobPurged(j *job.Job) {
+func JobPurged(t *txn.Tx, j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != len(ScheduleID{}) || len(j.Opts.GetReplacedBy()) == 0 || !t.Since(meta.VersionRunResults) {
 		return
 	}
-	a := t.progress(ScheduleID(id))
+	a := loadProgress(t, ScheduleID(id))
 	if a == nil {
 		return
 	}

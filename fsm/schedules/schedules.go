@@ -1,8 +1,8 @@
 // Package schedules (server internals) creates jobs on a cron schedule or at a fixed interval.
 // Identifiers call a scheduled run a tick, and a run is identified by its scheduled time.
 //
-// A schedule has two records. The definition (schedule) is written by Tx.SetSchedule and only read
-// by runs. The progress (progress) is updated by every run. Tx.FireTick handles each run once: it
+// A schedule has two records. The definition (schedule) is written by SetSchedule and only read
+// by runs. The progress (progress) is updated by every run. FireTick handles each run once: it
 // starts a job, or skips or delays the run according to the policies for missed and overlapping
 // runs.
 //
@@ -17,12 +17,6 @@
 package schedules
 
 import "github.com/fanfold/fanfold/fsm/kernel"
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }

@@ -27,14 +27,14 @@ const (
 )
 
 // arm sets the timer for a schedule's next run.
-func (t Tx) arm(s *schedule, a *progress) {
-	t.disarm(a)
+func arm(t *txn.Tx, s *schedule, a *progress) {
+	disarm(t, a)
 	if a.next != 0 && !a.paused {
-		t.armAt(s, a, s.dueAt(a.next))
+		armAt(t, s, a, s.dueAt(a.next))
 	}
 }
 
-func (t Tx) armAt(s *schedule, a *progress, due int64) {
+func armAt(t *txn.Tx, s *schedule, a *progress, due int64) {
 	a.due, a.dirty = due, true
 	switch {
 	case due == held:
@@ -48,14 +48,14 @@ func (t Tx) armAt(s *schedule, a *progress, due int64) {
 
 // clock returns the current time on the schedule's own clock: elapsed time for an interval, and
 // wall time for a cron expression.
-func (t Tx) clock(s *schedule) int64 {
+func clock(t *txn.Tx, s *schedule) int64 {
 	if s.everyMS > 0 {
 		return t.Now
 	}
 	return t.Wall
 }
 
-func (t Tx) disarm(a *progress) {
+func disarm(t *txn.Tx, a *progress) {
 	switch a.due {
 	case 0:
 		return
@@ -70,69 +70,69 @@ func (t Tx) disarm(a *progress) {
 // FireTick handles a schedule's next run and accounts for any missed runs. One firing creates at
 // most one job. To catch up, the timer fires again, so the work stays within the entry's limits and
 // the oldest run of all schedules goes first.
-func (t Tx) FireTick(id ScheduleID) {
-	a := t.progress(id)
-	s := t.schedule(a.namespace, a.name)
-	now := t.clock(s)
+func FireTick(t *txn.Tx, id ScheduleID) {
+	a := loadProgress(t, id)
+	s := loadSchedule(t, a.namespace, a.name)
+	now := clock(t, s)
 	switch {
 	case a.due == held: // the wall clock may have been set back meanwhile, so it need not be due
-		t.armAt(s, a, s.dueAt(a.next))
+		armAt(t, s, a, s.dueAt(a.next))
 		return
 	case a.due > now: // the timer dates from before version 2, which separated the two clocks
-		t.armAt(s, a, a.due)
+		armAt(t, s, a, a.due)
 		return
 	case t.DiskPaused():
-		t.armAt(s, a, held)
+		armAt(t, s, a, held)
 		return
 	}
 	a.due, a.dirty = 0, true
-	if t.catchUpWaits(s, a) {
-		t.armAt(s, a, now+catchUpRecheckMS)
+	if catchUpWaits(t, s, a) {
+		armAt(t, s, a, now+catchUpRecheckMS)
 		return
 	}
 	next := a.next
-	at := t.catchUp(s, a)
-	if at > next && t.usesWallClock(s) {
+	at := catchUp(t, s, a)
+	if at > next && usesWallClock(t, s) {
 		a.startPass(at)
 	}
 	late := s.lateLimit()
 	switch {
 	case a.inOtherPass(at): // already handled before the clock was set back
 	case late > 0 && now-s.dueAt(at) > late:
-		t.missedTicks(a, at, 1)
-	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
-		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		missedTicks(t, a, at, 1)
+	case !overlaps(t, a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
+		submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case at <= a.catchUpUntil && a.waiting == 0 && t.Since(meta.VersionQueueRules):
-		t.wait(a, at)
+		wait(t, a, at)
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(meta.VersionSettled):
-		if !t.replaceRunning(s, a, at) {
-			t.armAt(s, a, now+1)
+		if !replaceRunning(t, s, a, at) {
+			armAt(t, s, a, now+1)
 			return
 		}
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD:
-		if !t.cancelOld(s, a) {
-			t.armAt(s, a, now+1) // retry the same run, to cancel the remaining jobs
+		if !cancelOld(t, s, a) {
+			armAt(t, s, a, now+1) // retry the same run, to cancel the remaining jobs
 			return
 		}
-		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		submitRun(t, s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case s.overlap == fsmpb.Overlap_OVERLAP_QUEUE_ONE && a.waiting == 0:
-		t.wait(a, at)
+		wait(t, a, at)
 	default:
-		t.skippedTick(a, at, t.skipReason(a))
+		skippedTick(t, a, at, skipReason(t, a))
 	}
 	a.last, a.lastHandled = at, at
 	a.findNext(s)
-	t.arm(s, a)
+	arm(t, s, a)
 }
 
 // catchUp returns the run to handle. That is the next run, unless later ones are due as well. In
 // that case the missed-run policy chooses, and the runs before the chosen one are counted as
 // missed.
-func (t Tx) catchUp(s *schedule, a *progress) int64 {
+func catchUp(t *txn.Tx, s *schedule, a *progress) int64 {
 	if a.next <= a.catchUpUntil {
 		return a.next
 	}
-	newest := s.newest(t.clock(s))
+	newest := s.newest(clock(t, s))
 	if newest <= a.next {
 		return a.next
 	}
@@ -154,14 +154,14 @@ func (t Tx) catchUp(s *schedule, a *progress) int64 {
 		n++
 	}
 	if n > 0 {
-		t.missedTicks(a, s.before(oldest), n)
+		missedTicks(t, a, s.before(oldest), n)
 	}
 	return oldest
 }
 
 // submitRun submits the job of a run, unless it already exists. A rejection is recorded in the
 // schedule's history if the timer started the run, and is only returned if a user did.
-func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) txn.Answer {
+func submitRun(t *txn.Tx, s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) txn.Answer {
 	answer := txn.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {
 		answer.State = j.State
@@ -169,11 +169,11 @@ func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outco
 		graph, options := s.graph, s.jobOptions(s.toWall(t.Clock(), at))
 		if s.byName {
 			o, _ := job.ParseOptions(s.options) // SetSchedule has checked them
-			if current, defaults := catalog.Current(t.Core(), s.namespace, s.workflow, o.GetVersion()); current != nil {
+			if current, defaults := catalog.Current(t, s.namespace, s.workflow, o.GetVersion()); current != nil {
 				graph, options = current, slices.Concat(defaults, options) // the later fields win
 			}
 		}
-		answer = submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
+		answer = submit.SubmitJob(t, &fsmpb.SubmitJob{
 			Job: id[:], Namespace: s.namespace, Graph: graph, Input: &fsmpb.Value{Inline: s.input},
 			RetainMs: s.retainMS, Options: options,
 		}, txn.FromCaller) // quotas and drained queues apply to scheduled jobs too
@@ -197,13 +197,13 @@ func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outco
 	return answer
 }
 
-func (t Tx) skippedTick(a *progress, at int64, reason string) {
+func skippedTick(t *txn.Tx, a *progress, at int64, reason string) {
 	a.addRecent(tick{tick: at, at: t.Now, outcome: TickSkipped, reason: reason})
 	a.skipped++
 	t.Counters().TicksSkipped++
 }
 
-func (t Tx) missedTicks(a *progress, newest int64, n uint64) {
+func missedTicks(t *txn.Tx, a *progress, newest int64, n uint64) {
 	k := tick{tick: newest, at: t.Now, outcome: TickMissed}
 	if n > 1 {
 		k.reason = fmt.Sprintf("and %d before it", n-1)
@@ -231,21 +231,21 @@ func (a *progress) addRecent(k tick) {
 const catchUpRecheckMS = 60_000
 
 // catchUpWaits reports whether the next run must wait until the waiting run has started.
-func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
+func catchUpWaits(t *txn.Tx, s *schedule, a *progress) bool {
 	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(meta.VersionQueueRules) {
 		return false
 	}
-	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
+	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(clock(t, s)) > a.next
 }
 
 // continueCatchUp resumes the run timer after the waiting run has started. The argument at is that
 // run's scheduled time.
-func (t Tx) continueCatchUp(s *schedule, a *progress, at int64) {
+func continueCatchUp(t *txn.Tx, s *schedule, a *progress, at int64) {
 	if a.next == 0 || !t.Since(meta.VersionQueueRules) {
 		return
 	}
-	if at == a.catchUpUntil && s.newest(t.clock(s)) == a.next {
+	if at == a.catchUpUntil && s.newest(clock(t, s)) == a.next {
 		a.catchUpUntil = a.next // one more run fell due during the catch-up; catchUp handles several
 	}
-	t.arm(s, a)
+	arm(t, s, a)
 }

@@ -50,8 +50,8 @@ func decodeZone(b []byte) *zoneRules {
 	return z
 }
 
-// zone returns the replicated rules of a time zone, or nil if there are none.
-func (t Tx) zone(name string) *zoneRules {
+// loadZone returns the replicated rules of a time zone, or nil if there are none.
+func loadZone(t *txn.Tx, name string) *zoneRules {
 	if b := t.Get(keyZone(name)); b != nil {
 		return decodeZone(bytes.Clone(b))
 	}
@@ -63,7 +63,7 @@ func (t Tx) zone(name string) *zoneRules {
 // repeats the scan.
 //
 // Refusals: INVALID.
-func (t Tx) SetZones(c *fsmpb.SetZones) txn.Answer {
+func SetZones(t *txn.Tx, c *fsmpb.SetZones) txn.Answer {
 	if !t.Since(meta.VersionZones) || len(c.Zones) > zonesMax {
 		return txn.Reject(refusal.CodeInvalid,
 			"at most %d time zones can be set, and only from cluster version %d", zonesMax, meta.VersionZones)
@@ -76,7 +76,7 @@ func (t Tx) SetZones(c *fsmpb.SetZones) txn.Answer {
 	}
 	rescan := false
 	for _, z := range c.Zones {
-		old := t.zone(z.Name)
+		old := loadZone(t, z.Name)
 		if old == nil || old.release < z.Release {
 			t.Set(keyZone(z.Name), (&zoneRules{z.Release, z.Data}).encode())
 		}
@@ -91,11 +91,11 @@ func (t Tx) SetZones(c *fsmpb.SetZones) txn.Answer {
 // chooseRules gives a schedule that is being set the replicated rules of its zone, or stores the
 // schedule's rules if there are none. An existing schedule keeps its own rules until FireZones
 // updates them, because a change here would restart its sequence of runs.
-func (t Tx) chooseRules(s, old *schedule, release string) {
+func chooseRules(t *txn.Tx, s, old *schedule, release string) {
 	if s.zone == "" || !t.Since(meta.VersionZones) {
 		return
 	}
-	z := t.zone(s.zone)
+	z := loadZone(t, s.zone)
 	switch {
 	case z == nil && release != "":
 		t.Set(keyZone(s.zone), (&zoneRules{release, s.zoneData}).encode())
@@ -109,9 +109,9 @@ func (t Tx) chooseRules(s, old *schedule, release string) {
 
 // FireZones updates the zone rules of the next schedules whose IDs follow id. If alone is set, it
 // updates only the schedule with that ID.
-func (t Tx) FireZones(id ScheduleID, alone bool) {
+func FireZones(t *txn.Tx, id ScheduleID, alone bool) {
 	if alone {
-		t.updateRules(id)
+		updateRules(t, id)
 		return
 	}
 	var ids []ScheduleID
@@ -119,7 +119,7 @@ func (t Tx) FireZones(id ScheduleID, alone bool) {
 		ids = append(ids, ScheduleID(k[1:17]))
 	})
 	for i, id := range ids {
-		t.updateRules(id)
+		updateRules(t, id)
 		if i == SetBackMax-1 || i < len(ids)-1 && t.Spent() {
 			t.SetTimer(t.Now+1, record.DutyZones, id.ref())
 			return
@@ -128,9 +128,9 @@ func (t Tx) FireZones(id ScheduleID, alone bool) {
 }
 
 // updateRules switches a schedule to the replicated rules of its zone.
-func (t Tx) updateRules(id ScheduleID) {
+func updateRules(t *txn.Tx, id ScheduleID) {
 	t.Spend(2 * txn.KeyCost)
-	a := t.progress(id)
+	a := loadProgress(t, id)
 	if a == nil {
 		return
 	}
@@ -140,20 +140,20 @@ func (t Tx) updateRules(id ScheduleID) {
 	if name == "" {
 		return
 	}
-	z := t.zone(name)
+	z := loadZone(t, name)
 	if z == nil || bytes.Equal(z.data, data) {
 		return
 	}
 	t.Spend(updateCost)
-	s := t.schedule(a.namespace, a.name)
+	s := loadSchedule(t, a.namespace, a.name)
 	if a.due == held {
 		t.HoldTimer(record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
 		return
 	}
 	if a.next != 0 && a.next <= t.Wall { // a run is due but delayed: let it fire first, then try again
 		due := a.due
-		t.disarm(a)
-		t.armAt(s, a, due) // a timer from before version 2 uses elapsed time, which may be hours behind
+		disarm(t, a)
+		armAt(t, s, a, due) // a timer from before version 2 uses elapsed time, which may be hours behind
 		t.SetWallTimer(due+1, record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
 		return
 	}
@@ -161,12 +161,12 @@ func (t Tx) updateRules(id ScheduleID) {
 	next.zoneData = z.data
 	record.Must(next.derive()) // SetZones has validated the rules
 	t.Set(keySchedule(s.namespace, s.name), next.encode())
-	t.cache(&next)
+	cache(t, &next)
 	a.rebase(s, &next, t.Clock().Shown(s.createdMS))
 	if !a.paused {
 		a.findNext(&next)
 	}
-	t.arm(&next, a)
+	arm(t, &next, a)
 }
 
 // rebase moves the schedule's position from the rules of old to those of s, so that no run fires

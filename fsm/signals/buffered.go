@@ -14,11 +14,11 @@ import (
 // maxBatchBytes limits the signals that go with one grant, and that one write of a function consumes.
 const maxBatchBytes = 64 << 10
 
-// batch yields the oldest buffered signals of a job with their arrival numbers, in that order, up to the
+// nextBatch yields the oldest buffered signals of a job with their arrival numbers, in that order, up to the
 // limits of one batch.
-func (t Tx) batch(j *job.Job) iter.Seq2[uint64, *bufferedSignal] {
+func nextBatch(t *txn.Tx, j *job.Job) iter.Seq2[uint64, *bufferedSignal] {
 	return func(yield func(uint64, *bufferedSignal) bool) {
-		queues, size := t.inbox(j).queues, 0 // a copy, whose queues serve as cursors
+		queues, size := loadInbox(t, j).queues, 0 // a copy, whose queues serve as cursors
 		for n := 0; n < job.MaxWriteRecords && len(queues) > 0; n++ {
 			slices.SortFunc(queues, func(a, b queue) int { return cmp.Compare(a.first, b.first) })
 			q := &queues[0]
@@ -40,8 +40,8 @@ func (t Tx) batch(j *job.Job) iter.Seq2[uint64, *bufferedSignal] {
 }
 
 // Peek returns up to limit of a job's oldest buffered signals, and leaves them in its inbox.
-func (t Tx) Peek(j *job.Job, limit int) (all []job.BufferedSignal) {
-	for seq, l := range t.batch(j) {
+func Peek(t *txn.Tx, j *job.Job, limit int) (all []job.BufferedSignal) {
+	for seq, l := range nextBatch(t, j) {
 		// A grant outlives the log entry, and must not keep a record of the write buffer alive.
 		all = append(all, job.BufferedSignal{Name: l.name, Seq: seq, Doc: bytes.Clone(l.doc())})
 		if len(all) == limit {
@@ -52,8 +52,8 @@ func (t Tx) Peek(j *job.Job, limit int) (all []job.BufferedSignal) {
 }
 
 // PeekNames is like Peek for the signals up to an arrival number, without their documents.
-func (t Tx) PeekNames(j *job.Job, last uint64) (all []job.BufferedSignal) {
-	for seq, l := range t.batch(j) {
+func PeekNames(t *txn.Tx, j *job.Job, last uint64) (all []job.BufferedSignal) {
+	for seq, l := range nextBatch(t, j) {
 		all = append(all, job.BufferedSignal{Name: l.name, Seq: seq})
 		if seq >= last {
 			break

@@ -2,12 +2,13 @@ package signals
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // repeated reports whether a deduplication key was used in the last week. A use before sinceMS was
 // for a purged job with the same ID, so it is deleted and does not count.
-func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o dedupRecord, yes bool) {
+func repeated(t *txn.Tx, key string, h record.KeyHash, sinceMS int64) (o dedupRecord, yes bool) {
 	b := t.Get(keyDedup(h))
 	if key == "" || b == nil {
 		return o, false
@@ -22,17 +23,17 @@ func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o dedupRecord
 }
 
 // remember stores a signal's deduplication key, so that a repetition is recognized.
-func (t Tx) remember(key string, h record.KeyHash) { t.rememberIn("", key, h) }
+func remember(t *txn.Tx, key string, h record.KeyHash) { rememberIn(t, "", key, h) }
 
 // rememberIn is like remember, for a key that is not tied to one job's ID. It records the
 // namespace, so that deleting the namespace deletes the key.
-func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
+func rememberIn(t *txn.Tx, namespace, key string, h record.KeyHash) {
 	if key != "" {
-		t.storeDedup(h, dedupRecord{namespace: namespace})
+		storeDedup(t, h, dedupRecord{namespace: namespace})
 	}
 }
 
-func (t Tx) storeDedup(h record.KeyHash, o dedupRecord) {
+func storeDedup(t *txn.Tx, h record.KeyHash, o dedupRecord) {
 	o.until = t.Now + keptMS
 	t.Set(keyDedup(h), o.encode())
 	t.SetTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
@@ -79,11 +80,11 @@ func decodeDedup(b []byte) (o dedupRecord) {
 }
 
 // FireKey deletes an expired deduplication key.
-func (t Tx) FireKey(h record.KeyHash) { t.Del(keyDedup(h)) }
+func FireKey(t *txn.Tx, h record.KeyHash) { t.Del(keyDedup(h)) }
 
 // DropKeyIn deletes the deduplication key with hash h, if it belongs to the namespace. The argument
 // stored is its record.
-func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
+func DropKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
 	if o := decodeDedup(stored); o.namespace == namespace {
 		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 		t.Del(keyDedup(h))

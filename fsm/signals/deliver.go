@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -25,19 +26,19 @@ func listens(j *job.Job, i uint32) bool {
 
 // StepWaits registers a step that starts to wait for a signal, and schedules a delivery if one is
 // buffered.
-func (t Tx) StepWaits(j *job.Job, i uint32) {
+func StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 	if !t.Since(meta.VersionSignalBuffers) {
-		t.stepWaitsV4(j, i)
+		stepWaitsV4(t, j, i)
 		return
 	}
 	if j.GuardClosed(j.Plan.Graph, i) {
 		return
 	}
-	buffered := t.inbox(j).find(j.Plan.Steps[i].Step.Task) != nil
-	if h, ok := t.subjectOfStep(j, i); ok {
-		x := t.subject(h)
-		t.push(&x.waits, prefixWaits(h), j.Steps[i].Seq, record.AppendRef(nil, j.Ref(i)))
-		t.saveSubject(h, x)
+	buffered := loadInbox(t, j).find(j.Plan.Steps[i].Step.Task) != nil
+	if h, ok := subjectOfStep(t, j, i); ok {
+		x := loadSubject(t, h)
+		push(t, &x.waits, prefixWaits(h), j.Steps[i].Seq, record.AppendRef(nil, j.Ref(i)))
+		saveSubject(t, h, x)
 		buffered = buffered || x.signals.count > 0
 	}
 	if buffered {
@@ -46,25 +47,25 @@ func (t Tx) StepWaits(j *job.Job, i uint32) {
 }
 
 // WaitOver unregisters a step that stops waiting for a signal.
-func (t Tx) WaitOver(j *job.Job, i uint32) {
+func WaitOver(t *txn.Tx, j *job.Job, i uint32) {
 	if t.Since(meta.VersionSignalBuffers) {
-		t.unlisten(j, i)
-	} else if h, ok := t.subjectOfStep(j, i); ok {
+		unlisten(t, j, i)
+	} else if h, ok := subjectOfStep(t, j, i); ok {
 		t.Del(keyWaits(h, j.Steps[i].Seq))
 	}
 }
 
 // FireSignals delivers a job's buffered signals.
-func (t Tx) FireSignals(id record.JobID) {
+func FireSignals(t *txn.Tx, id record.JobID) {
 	if j := t.Job(id); j != nil && j.Plan.Graph.Listens() {
-		t.deliverBuffered(j)
+		deliverBuffered(t, j)
 	}
 }
 
 // deliverBuffered delivers signals until no listening step has one, or the budget is spent.
-func (t Tx) deliverBuffered(j *job.Job) {
-	t.wakeFunctions(j)
-	for t.deliverOldest(j, false) {
+func deliverBuffered(t *txn.Tx, j *job.Job) {
+	wakeFunctions(t, j)
+	for deliverOldest(t, j, false) {
 		if t.Spent() {
 			t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
 			return
@@ -81,7 +82,7 @@ type match struct {
 
 // oldestMatch finds the next delivery. If several steps can receive the signal, the one that has
 // waited longest gets it.
-func (t Tx) oldestMatch(j *job.Job, in *inbox) (best match, ok bool) {
+func oldestMatch(t *txn.Tx, j *job.Job, in *inbox) (best match, ok bool) {
 	consider := func(m match) {
 		older := !ok || m.seq < best.seq || m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq
 		if older && listens(j, m.step) {
@@ -97,8 +98,8 @@ func (t Tx) oldestMatch(j *job.Job, in *inbox) (best match, ok bool) {
 		if q := in.find(s.Task); q != nil {
 			consider(match{step: i, seq: q.first})
 		}
-		if h, has := t.subjectOfStep(j, i); has {
-			if q := t.subject(h).signals; q.count > 0 {
+		if h, has := subjectOfStep(t, j, i); has {
+			if q := loadSubject(t, h).signals; q.count > 0 {
 				consider(match{i, q.first, h})
 			}
 		}
@@ -121,12 +122,12 @@ func rivalDeferred(j *job.Job) bool {
 
 // deliverOldest delivers one signal to a job and reports whether it did. Unless urgent is set, it
 // postpones the delivery while rivalDeferred holds.
-func (t Tx) deliverOldest(j *job.Job, urgent bool) bool {
+func deliverOldest(t *txn.Tx, j *job.Job, urgent bool) bool {
 	if j.State.Ended() {
 		return false
 	}
-	in := t.inbox(j)
-	m, ok := t.oldestMatch(j, in)
+	in := loadInbox(t, j)
+	m, ok := oldestMatch(t, j, in)
 	if !ok {
 		return false
 	}
@@ -136,47 +137,47 @@ func (t Tx) deliverOldest(j *job.Job, urgent bool) bool {
 	}
 	var l *bufferedSignal
 	if m.subject == (record.KeyHash{}) {
-		l = t.take(j, in, in.find(j.Plan.Steps[m.step].Step.Task))
+		l = take(t, j, in, in.find(j.Plan.Steps[m.step].Step.Task))
 	} else {
-		_, l = t.popForSubject(m.subject)
-		t.consumed(j, l)
+		_, l = popForSubject(t, m.subject)
+		consumed(t, j, l)
 	}
-	t.saveReceipt(j, m.step, &receipt{seq: m.seq, subject: m.subject, request: l.request})
-	t.endWait(j, m.step, l.doc())
+	saveReceipt(t, j, m.step, &receipt{seq: m.seq, subject: m.subject, request: l.request})
+	endWait(t, j, m.step, l.doc())
 	return true
 }
 
 // endWait completes a waiting step with the result doc.
-func (t Tx) endWait(j *job.Job, i uint32, doc []byte) {
-	t.WaitOver(j, i)
-	workflow.CompleteWait(t.Core(), j, i, doc)
+func endWait(t *txn.Tx, j *job.Job, i uint32, doc []byte) {
+	WaitOver(t, j, i)
+	workflow.CompleteWait(t, j, i, doc)
 }
 
 // FireLate handles the timeout of a signal wait. Invariant: the timer exists only while the step
 // waits.
-func (t Tx) FireLate(ref record.TaskRef) {
+func FireLate(t *txn.Tx, ref record.TaskRef) {
 	j, i := t.Job(ref.Job), ref.Step
 	sp := &j.Plan.Steps[i]
-	workflow.WaitTimedOut(t.Core(), j, i)
-	if workflow.DeferWaitTimeout(t.Core(), j, i) {
+	workflow.WaitTimedOut(t, j, i)
+	if workflow.DeferWaitTimeout(t, j, i) {
 		return
 	}
 	if t.Since(meta.VersionSignalBuffers) {
 		// A signal that arrived in time may still be buffered because earlier entries ran out of
 		// budget.
-		for listens(j, i) && t.deliverOldest(j, true) {
+		for listens(j, i) && deliverOldest(t, j, true) {
 		}
 		if !listens(j, i) {
 			return
 		}
 	}
 	if sp.Opts.LateFails {
-		t.WaitOver(j, i)
+		WaitOver(t, j, i)
 		within := time.Duration(sp.Opts.WithinMS) * time.Millisecond
 		message := fmt.Sprintf("no signal %s came within %v", sp.Step.Task, within)
-		workflow.FailWait(t.Core(), j, i, &fsmpb.Error{Type: "fanfold.SignalTimeout", Message: message})
+		workflow.FailWait(t, j, i, &fsmpb.Error{Type: "fanfold.SignalTimeout", Message: message})
 		return
 	}
 	r := received{TimedOut: true}
-	t.endWait(j, i, r.doc(t.Wall))
+	endWait(t, j, i, r.doc(t.Wall))
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -17,7 +18,7 @@ const maxDirectNames = 32
 
 // marksDirect reports whether a job's direct signals must be told from the others. Whether its
 // function is strict is not known before that has run.
-func (t Tx) marksDirect(j *job.Job) bool {
+func marksDirect(t *txn.Tx, j *job.Job) bool {
 	return j.Opts.Unique != nil && len(j.Plan.Graph.FunctionSteps()) > 0 && t.Since(meta.VersionDirectSignals)
 }
 
@@ -27,16 +28,16 @@ func (in *inbox) hadDirect(name string) bool {
 }
 
 // isStrict reports whether a job has a strict function.
-func (t Tx) isStrict(j *job.Job) bool {
+func isStrict(t *txn.Tx, j *job.Job) bool {
 	strict := func(i dag.StepID) bool { return job.ReadJournal(t, j.Ref(uint32(i))).Strict }
 	return slices.ContainsFunc(j.Plan.Graph.FunctionSteps(), strict)
 }
 
 // setAsideDirect moves the signals that no successor may inherit from the inbox of an ended job to
 // the one that it returns. The caller moves them back.
-func (t Tx) setAsideDirect(j *job.Job, in *inbox) *inbox {
+func setAsideDirect(t *txn.Tx, j *job.Job, in *inbox) *inbox {
 	direct := new(inbox)
-	if len(in.directNames) == 0 || j.State != record.JobSuccess || !t.isStrict(j) {
+	if len(in.directNames) == 0 || j.State != record.JobSuccess || !isStrict(t, j) {
 		return direct
 	}
 	all := in.queues
@@ -47,15 +48,15 @@ func (t Tx) setAsideDirect(j *job.Job, in *inbox) *inbox {
 			continue
 		}
 		for q.count > 0 {
-			seq, l := t.unbuffer(&q)
+			seq, l := unbuffer(t, &q)
 			if l.direct {
-				t.buffer(direct, q.name, seq, l.encode())
+				buffer(t, direct, q.name, seq, l.encode())
 				continue
 			}
-			t.buffer(in, q.name, seq, l.encode())
+			buffer(t, in, q.name, seq, l.encode())
 			in.find(q.name).plainFrom = q.plainFrom
 		}
 	}
-	t.saveInbox(j, in)
+	saveInbox(t, j, in)
 	return direct
 }

@@ -21,8 +21,8 @@ import (
 // same. Other jobs never get a successor, because a second "approve" must not run an order twice.
 
 // keepSubmission stores the submission from which an entity's next job would start.
-func (t Tx) keepSubmission(j *job.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
-	input, ok := payload.SubmittedInput(t.Core(), c)
+func keepSubmission(t *txn.Tx, j *job.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
+	input, ok := payload.SubmittedInput(t, c)
 	if !ok { // a repeated submission need not upload its input again
 		return
 	}
@@ -47,33 +47,33 @@ func marshal(m proto.Message) []byte {
 
 // JobEnded deletes a job's approval links. Its buffered signals stay, unless it is an entity and
 // its next job inherits them. Its other requests get their outcome.
-func (t Tx) JobEnded(j *job.Job) {
+func JobEnded(t *txn.Tx, j *job.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
 	}
 	if !t.Since(meta.VersionSignalBuffers) {
-		t.dropAll(j, record.PartSignal, record.PartLink)
+		dropAll(t, j, record.PartSignal, record.PartLink)
 		return
 	}
-	t.dropAll(j, record.PartLink)
-	consumed := j.State == record.JobSuccess && t.putBackInterrupted(j)
-	t.abandonConsumed(j)
-	in := t.inbox(j)
-	direct := t.setAsideDirect(j, in)
+	dropAll(t, j, record.PartLink)
+	consumed := j.State == record.JobSuccess && putBackInterrupted(t, j)
+	abandonConsumed(t, j)
+	in := loadInbox(t, j)
+	direct := setAsideDirect(t, j, in)
 	// Start no successor if the job consumed no signal and received none beyond those it started
 	// with: the successor would do the same, forever.
-	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) && !t.onlyLateSignals(j, in) {
-		t.startNext(j, in)
+	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) && !onlyLateSignals(t, j, in) {
+		startNext(t, j, in)
 	}
 	if direct.count() > 0 {
-		t.moveSignals(direct, in)
-		t.saveInbox(j, in)
+		moveSignals(t, direct, in)
+		saveInbox(t, j, in)
 	}
-	t.dropBuffered(j)
+	dropBuffered(t, j)
 }
 
 // dropAll deletes the records in the given parts of a job's data.
-func (t Tx) dropAll(j *job.Job, parts ...byte) {
+func dropAll(t *txn.Tx, j *job.Job, parts ...byte) {
 	var keys [][]byte
 	for _, part := range parts {
 		low := record.KeyData(j.ID, part)
@@ -87,14 +87,14 @@ func (t Tx) dropAll(j *job.Job, parts ...byte) {
 
 // startNext submits an entity's next job and moves the buffered signals to it. If the submission is
 // rejected, the signals stay with the ended job, whose status shows them.
-func (t Tx) startNext(j *job.Job, in *inbox) {
+func startNext(t *txn.Tx, j *job.Job, in *inbox) {
 	b := t.Get(keySubmission(j.ID))
 	if b == nil {
 		return
 	}
 	kept := new(fsmpb.SubmitJob)
 	record.Must(proto.Unmarshal(b, kept))
-	id, stable := submit.StableIDIn(t.Core(), j, "next "+string(in.next[:]))
+	id, stable := submit.StableIDIn(t, j, "next "+string(in.next[:]))
 	if !stable {
 		id = job.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
 	}
@@ -103,7 +103,7 @@ func (t Tx) startNext(j *job.Job, in *inbox) {
 	if len(c.Graph) == 0 {
 		c.Graph = t.MustGet(record.KeyGraph(j.Graph))
 	}
-	a := submit.SubmitFromCluster(t.Core(), c)
+	a := submit.SubmitFromCluster(t, c)
 	if a.Refusal != nil {
 		return
 	}
@@ -111,8 +111,8 @@ func (t Tx) startNext(j *job.Job, in *inbox) {
 	if next == nil || next.State.Ended() || !next.Plan.Graph.Listens() {
 		return
 	}
-	heir := t.inbox(next)
-	t.moveSignals(in, heir)
+	heir := loadInbox(t, next)
+	moveSignals(t, in, heir)
 	heir.inherited = 0
 	if !a.Existing {
 		kept.Graph = nil // the new job stores the graph itself
@@ -122,8 +122,8 @@ func (t Tx) startNext(j *job.Job, in *inbox) {
 		heir.origin, heir.originMS = in.chain(j)
 	}
 	in.next = next.ID
-	t.saveInbox(j, in)
-	t.saveInbox(next, heir)
+	saveInbox(t, j, in)
+	saveInbox(t, next, heir)
 	t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: next.ID})
 }
 
@@ -137,7 +137,7 @@ func (in *inbox) chain(j *job.Job) (origin record.JobID, sinceMS int64) {
 }
 
 // moveSignals empties one inbox into another.
-func (t Tx) moveSignals(from, to *inbox) {
+func moveSignals(t *txn.Tx, from, to *inbox) {
 	for _, q := range from.queues {
 		if to.find(q.name) == nil {
 			to.queues = append(to.queues, q)
@@ -145,8 +145,8 @@ func (t Tx) moveSignals(from, to *inbox) {
 		}
 		to.find(q.name).plainFrom = 0
 		for q.count > 0 {
-			seq, l := t.unbuffer(&q)
-			t.buffer(to, q.name, seq, l.encode())
+			seq, l := unbuffer(t, &q)
+			buffer(t, to, q.name, seq, l.encode())
 		}
 	}
 	from.queues = nil

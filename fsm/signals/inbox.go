@@ -106,39 +106,39 @@ func (in *inbox) count() (n uint64) {
 	return n
 }
 
-// inbox reads a job's inbox. On first use it migrates the signals that were buffered before
+// loadInbox reads a job's inbox. On first use it migrates the signals that were buffered before
 // VersionSignalBuffers. The result is a copy: a caller that changes it must call saveInbox before
 // anything else can change the job.
-func (t Tx) inbox(j *job.Job) *inbox {
+func loadInbox(t *txn.Tx, j *job.Job) *inbox {
 	t.Spend(txn.KeyCost)
 	if b := t.Get(keyInbox(j.ID)); b != nil {
 		return decodeInbox(b)
 	}
 	in := new(inbox)
 	t.Scan(record.KeyData(j.ID, record.PartSignal), func(k, v []byte) bool {
-		t.buffer(in, decodeSignal(v).name, seqOf(k), v)
+		buffer(t, in, decodeSignal(v).name, seqOf(k), v)
 		t.Del(k)
 		return true
 	})
 	if len(in.queues) > 0 {
-		t.saveInbox(j, in)
+		saveInbox(t, j, in)
 	}
 	return in
 }
 
-func (t Tx) saveInbox(j *job.Job, in *inbox) {
+func saveInbox(t *txn.Tx, j *job.Job, in *inbox) {
 	in.queues = slices.DeleteFunc(in.queues, func(q queue) bool { return q.count == 0 })
 	t.Set(keyInbox(j.ID), in.encode())
 	t.MarkChanged(j)
 }
 
 // buffer adds an encoded signal to an inbox, ordered by its arrival number seq.
-func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
+func buffer(t *txn.Tx, in *inbox, name string, seq uint64, signal []byte) {
 	if in.find(name) == nil {
 		in.queues = append(in.queues, queue{name: name, id: t.NextSeq()})
 	}
 	q := in.find(name)
-	t.push(&q.fifo, q.prefix(), seq, signal)
+	push(t, &q.fifo, q.prefix(), seq, signal)
 	if id := decodeSignal(signal).request; id != (record.KeyHash{}) {
 		t.Set(keyQueuedRequest(q.id, seq), id[:])
 		t.Spend(txn.KeyCost)
@@ -146,8 +146,8 @@ func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
 }
 
 // unbuffer removes and returns the oldest signal of a queue, which must not be empty.
-func (t Tx) unbuffer(q *queue) (seq uint64, l *bufferedSignal) {
-	seq, b := t.pop(&q.fifo, q.prefix())
+func unbuffer(t *txn.Tx, q *queue) (seq uint64, l *bufferedSignal) {
+	seq, b := pop(t, &q.fifo, q.prefix())
 	if l = decodeSignal(b); l.request != (record.KeyHash{}) {
 		t.Del(keyQueuedRequest(q.id, seq))
 		t.Spend(txn.KeyCost)
@@ -156,11 +156,11 @@ func (t Tx) unbuffer(q *queue) (seq uint64, l *bufferedSignal) {
 }
 
 // take consumes the oldest signal in a queue of a job's inbox, and saves the inbox.
-func (t Tx) take(j *job.Job, in *inbox, q *queue) *bufferedSignal {
-	seq, l := t.unbuffer(q)
-	t.noteIfStale(j, in, l.name, seq)
-	t.saveInbox(j, in)
-	t.consumed(j, l)
+func take(t *txn.Tx, j *job.Job, in *inbox, q *queue) *bufferedSignal {
+	seq, l := unbuffer(t, q)
+	noteIfStale(t, j, in, l.name, seq)
+	saveInbox(t, j, in)
+	consumed(t, j, l)
 	return l
 }
 
@@ -169,7 +169,7 @@ func (t Tx) take(j *job.Job, in *inbox, q *queue) *bufferedSignal {
 const maxPointDeletes = 16
 
 // JobPurged deletes a job's buffered signals, link history, stored submission and receipts.
-func (t Tx) JobPurged(j *job.Job) {
+func JobPurged(t *txn.Tx, j *job.Job) {
 	if !j.Plan.Graph.Listens() || !t.Since(meta.VersionSignalBuffers) {
 		return
 	}
@@ -184,7 +184,7 @@ func (t Tx) JobPurged(j *job.Job) {
 				continue
 			}
 			for q.count > 0 {
-				t.remove(&q.fifo, q.prefix(), q.first)
+				remove(t, &q.fifo, q.prefix(), q.first)
 			}
 		}
 		t.Del(keyInbox(j.ID))
@@ -192,5 +192,5 @@ func (t Tx) JobPurged(j *job.Job) {
 	if j.Opts.Unique != nil {
 		t.Del(keySubmission(j.ID))
 	}
-	t.dropReceipts(j)
+	dropReceipts(t, j)
 }

@@ -104,11 +104,11 @@ func keyLink(id record.JobID, sum []byte) []byte {
 //
 // Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, none of its steps will receive
 // the signal, or the question is closed), TOO_LARGE.
-func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
-	if r := t.checkLink(c); r != nil {
+func CreateLink(t *txn.Tx, c *fsmpb.CreateLink) txn.Answer {
+	if r := checkLink(t, c); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	j, r := t.targetJob(&fsmpb.SendSignal{Namespace: c.Namespace, Job: c.Job})
+	j, r := targetJob(t, &fsmpb.SendSignal{Namespace: c.Namespace, Job: c.Job})
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -127,24 +127,24 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
 		l.Answers = append(l.Answers, Offer{strings.Clone(a.Label), slices.Clone(a.Value)})
 	}
 	if c.Question != nil && t.Since(meta.VersionQuestions) {
-		r = t.attachQuestion(j, l, c.Question)
+		r = attachQuestion(t, j, l, c.Question)
 	} else {
-		_, _, r = t.receiver(j, c.Name)
+		_, _, r = receiver(t, j, c.Name)
 	}
 	if r == nil {
-		r = t.makeRoomForLink(j)
+		r = makeRoomForLink(t, j)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	t.Set(key, l.encode())
-	t.noteLink(j, l)
+	noteLink(t, j, l)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // makeRoomForLink deletes the closed links of a job that has linksMax. Until then they stay, so that
 // their pages can say what became of them.
-func (t Tx) makeRoomForLink(j *job.Job) *refusal.Refusal {
+func makeRoomForLink(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	var keys [][]byte
 	var links []*Link
 	low := record.KeyData(j.ID, record.PartLink)
@@ -158,7 +158,7 @@ func (t Tx) makeRoomForLink(j *job.Job) *refusal.Refusal {
 	}
 	deleted := 0
 	for i, l := range links {
-		questionIsOver := l.question != nil && t.openQuestion(j, l.question) == nil
+		questionIsOver := l.question != nil && openQuestion(t, j, l.question) == nil
 		if l.closed(t.Wall) || questionIsOver {
 			t.Del(keys[i])
 			deleted++
@@ -174,7 +174,7 @@ func (t Tx) makeRoomForLink(j *job.Job) *refusal.Refusal {
 	return nil
 }
 
-func (t Tx) checkLink(c *fsmpb.CreateLink) *refusal.Refusal {
+func checkLink(t *txn.Tx, c *fsmpb.CreateLink) *refusal.Refusal {
 	size, labels := len(c.Asks), map[string]bool{}
 	for _, a := range c.Answers {
 		size += len(a.Label) + len(a.Value)
@@ -216,7 +216,7 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *refusal.Refusal {
 //
 // Refusals: NOT_FOUND (the link does not exist), CONFLICT (the link is closed, or the job no longer
 // needs an answer), and those of SendSignal.
-func (t Tx) UseLink(c *fsmpb.UseLink) txn.Answer {
+func UseLink(t *txn.Tx, c *fsmpb.UseLink) txn.Answer {
 	id, _ := record.JobIDOf(c.Job)
 	b := t.Get(keyLink(id, c.Sha256))
 	if b == nil {
@@ -236,10 +236,10 @@ func (t Tx) UseLink(c *fsmpb.UseLink) txn.Answer {
 	value := l.Answers[c.Answer-1].value
 	var a txn.Answer
 	if l.question != nil {
-		a = t.answerQuestion(j, l, value)
+		a = answerQuestion(t, j, l, value)
 	} else {
 		signal := &fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}
-		a = t.send(signal, l, txn.FromCaller)
+		a = send(t, signal, l, txn.FromCaller)
 	}
 	if a.Refusal == nil && !j.State.Ended() { // if the signal ended the job, JobEnded has deleted its links
 		l.Chosen, l.ChosenMS = int(c.Answer), t.Wall

@@ -51,7 +51,7 @@ func (q *questionRef) read(r job.Reader, j *job.Job, nowMS int64) (QuestionState
 }
 
 // openQuestion returns the entry of a question that can be answered, and otherwise nil.
-func (t Tx) openQuestion(j *job.Job, q *questionRef) *job.Entry {
+func openQuestion(t *txn.Tx, j *job.Job, q *questionRef) *job.Entry {
 	t.Spend(2 * txn.KeyCost)
 	if state, e := q.read(t, j, t.Now); state == QuestionOpen {
 		return e
@@ -64,12 +64,12 @@ func questionClosed() *refusal.Refusal {
 }
 
 // attachQuestion makes a new link answer a question, and expire with it.
-func (t Tx) attachQuestion(j *job.Job, l *Link, q *fsmpb.QuestionRef) *refusal.Refusal {
+func attachQuestion(t *txn.Tx, j *job.Job, l *Link, q *fsmpb.QuestionRef) *refusal.Refusal {
 	if size := len(job.QuestionID{}); len(q.Id) != size {
 		return refusal.New(refusal.CodeInvalid, "the ID of a question has %d bytes", size)
 	}
 	l.question = &questionRef{step: q.Step, entry: q.Entry, id: job.QuestionID(q.Id)}
-	e := t.openQuestion(j, l.question)
+	e := openQuestion(t, j, l.question)
 	if e == nil {
 		return questionClosed()
 	}
@@ -79,8 +79,8 @@ func (t Tx) attachQuestion(j *job.Job, l *Link, q *fsmpb.QuestionRef) *refusal.R
 }
 
 // answerQuestion finishes the question of a link with a value.
-func (t Tx) answerQuestion(j *job.Job, l *Link, value []byte) txn.Answer {
-	e := t.openQuestion(j, l.question)
+func answerQuestion(t *txn.Tx, j *job.Job, l *Link, value []byte) txn.Answer {
+	e := openQuestion(t, j, l.question)
 	if e == nil {
 		return txn.Answer{Refusal: questionClosed()}
 	}
@@ -96,6 +96,6 @@ func (t Tx) answerQuestion(j *job.Job, l *Link, value []byte) txn.Answer {
 	t.Set(job.KeyJournal(ref), h.Encode())
 	t.Spend(2*txn.KeyCost + len(value)/txn.WriteBytesPerCost)
 	t.MarkChanged(j)
-	t.wakeFunctions(j)
+	wakeFunctions(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
 }

@@ -49,16 +49,18 @@ func decodeReceipt(b []byte) *receipt {
 	return r
 }
 
-func (t Tx) saveReceipt(j *job.Job, i uint32, r *receipt) { t.Set(keyReceipt(j.Ref(i)), r.encode()) }
+func saveReceipt(t *txn.Tx, j *job.Job, i uint32, r *receipt) {
+	t.Set(keyReceipt(j.Ref(i)), r.encode())
+}
 
 // receiptOf returns the receipt of a signal step, or nil if the step has received no signal.
-func (t Tx) receiptOf(j *job.Job, i uint32) *receipt {
+func receiptOf(t *txn.Tx, j *job.Job, i uint32) *receipt {
 	t.Spend(txn.KeyCost)
 	if b := t.Get(keyReceipt(j.Ref(i))); b != nil {
 		return decodeReceipt(b)
 	}
 	b := j.ResultOf(t, j.Ref(i))
-	if b == nil || isTimeout(t.resultOf(j, i)) {
+	if b == nil || isTimeout(resultOf(t, j, i)) {
 		return nil
 	}
 	// The signal was received before VersionSignalBuffers and has no receipt. Derive its arrival
@@ -68,8 +70,8 @@ func (t Tx) receiptOf(j *job.Job, i uint32) *receipt {
 	return &receipt{seq: job.DecodeResult(b).Fence.Index<<stepBits | uint64(i)}
 }
 
-func (t Tx) resultOf(j *job.Job, i uint32) []byte {
-	doc, err := payload.ResultDoc(t.Core(), j, j.Ref(i))
+func resultOf(t *txn.Tx, j *job.Job, i uint32) []byte {
+	doc, err := payload.ResultDoc(t, j, j.Ref(i))
 	record.Must(err)
 	return doc
 }
@@ -79,7 +81,7 @@ func (t Tx) resultOf(j *job.Job, i uint32) []byte {
 func isTimeout(doc []byte) bool { return bytes.HasSuffix(doc, []byte(`"timed_out":true}`)) }
 
 // eachReceipt calls f for the stored receipts of a job.
-func (t Tx) eachReceipt(j *job.Job, f func(i uint32, r *receipt)) {
+func eachReceipt(t *txn.Tx, j *job.Job, f func(i uint32, r *receipt)) {
 	for n := range j.Steps {
 		if j.Plan.Steps[n].Step.Kind != dag.StepSignal {
 			continue
@@ -91,75 +93,75 @@ func (t Tx) eachReceipt(j *job.Job, f func(i uint32, r *receipt)) {
 	}
 }
 
-func (t Tx) dropReceipts(j *job.Job) {
-	t.eachReceipt(j, func(i uint32, _ *receipt) { t.Del(keyReceipt(j.Ref(i))) })
+func dropReceipts(t *txn.Tx, j *job.Job) {
+	eachReceipt(t, j, func(i uint32, _ *receipt) { t.Del(keyReceipt(j.Ref(i))) })
 }
 
 // putBack returns a step's signal to its buffer. Buffer limits do not apply, because the sender was
 // already told that the signal was accepted.
-func (t Tx) putBack(j *job.Job, i uint32, r *receipt) {
+func putBack(t *txn.Tx, j *job.Job, i uint32, r *receipt) {
 	if r.returned {
 		return
 	}
 	r.returned = true
-	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true, request: t.returned(j, r.request)}
+	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: resultOf(t, j, i), rendered: true, request: returned(t, j, r.request)}
 	if r.subject != (record.KeyHash{}) {
-		t.bufferForSubject(j.Namespace, r.subject, r.seq, l)
+		bufferForSubject(t, j.Namespace, r.subject, r.seq, l)
 		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})
 		return
 	}
-	in := t.inbox(j)
-	t.buffer(in, l.name, r.seq, l.encode())
-	t.saveInbox(j, in)
+	in := loadInbox(t, j)
+	buffer(t, in, l.name, r.seq, l.encode())
+	saveInbox(t, j, in)
 }
 
 // StepCleared puts back the signal of a step whose result a retry is about to delete.
-func (t Tx) StepCleared(j *job.Job, i uint32) {
+func StepCleared(t *txn.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal || !t.Since(meta.VersionSignalBuffers) {
 		return
 	}
-	if r := t.receiptOf(j, i); r != nil {
-		t.putBack(j, i, r)
+	if r := receiptOf(t, j, i); r != nil {
+		putBack(t, j, i, r)
 		t.Del(keyReceipt(j.Ref(i)))
 	}
 }
 
 // WaitJudged records whether the outcome of a race interrupts the work that the signal of step i
 // started. It overrides what an earlier decision of the same race recorded.
-func (t Tx) WaitJudged(j *job.Job, i, race uint32, interrupted bool) {
-	r := t.receiptOf(j, i)
+func WaitJudged(t *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
+	r := receiptOf(t, j, i)
 	switch {
 	case r == nil:
 	case interrupted && r.lostRace == 0:
 		r.lostRace = race + 1
-		t.saveReceipt(j, i, r)
+		saveReceipt(t, j, i, r)
 	case !interrupted && r.lostRace == race+1:
 		r.lostRace = 0
-		t.saveReceipt(j, i, r)
+		saveReceipt(t, j, i, r)
 	}
 }
 
 // putBackInterrupted puts back the signals whose work a race interrupted, after a run has
 // succeeded. It reports whether the run has permanently consumed any other signal.
-func (t Tx) putBackInterrupted(j *job.Job) (consumed bool) {
-	t.eachReceipt(j, func(i uint32, r *receipt) {
+func putBackInterrupted(t *txn.Tx, j *job.Job) (consumed bool) {
+	eachReceipt(t, j, func(i uint32, r *receipt) {
 		if r.lostRace == 0 {
 			consumed = true
 			return
 		}
-		t.putBack(j, i, r)
-		t.saveReceipt(j, i, r) // keep the receipt: a parent may retry a child that has succeeded
+		putBack(t, j, i, r)
+		saveReceipt(t, j, i, r) // keep the receipt: a parent may retry a child that has succeeded
 	})
 	return consumed
 }
 
 // RunEnded is called before a job continues as new. It reports whether the run consumed a signal.
-func (t Tx) RunEnded(j *job.Job) (consumed bool) {
+func RunEnded(t *txn.Tx, j *job.Job) (consumed bool) {
 	if !j.Plan.Graph.Listens() {
 		return false
 	}
-	consumed = t.putBackInterrupted(j)
-	t.abandonConsumed(j)
-	t.dropReceipts(j)
+	consumed = putBackInterrupted(t, j)
+	abandonConsumed(t, j)
+	dropReceipts(t, j)
 	return consumed
 }

@@ -172,14 +172,14 @@ func keyAt(prefix []byte, seq uint64) []byte {
 }
 
 // push stores a record. Its sequence number determines its position in the queue.
-func (t Tx) push(q *fifo, prefix []byte, seq uint64, value []byte) {
+func push(t *txn.Tx, q *fifo, prefix []byte, seq uint64, value []byte) {
 	t.Set(keyAt(prefix, seq), value)
 	t.Spend(txn.KeyCost + len(value)/txn.WriteBytesPerCost)
 	q.note(seq)
 }
 
 // remove deletes a record. Precondition: it exists.
-func (t Tx) remove(q *fifo, prefix []byte, seq uint64) {
+func remove(t *txn.Tx, q *fifo, prefix []byte, seq uint64) {
 	t.Del(keyAt(prefix, seq))
 	t.Spend(txn.KeyCost)
 	q.count--
@@ -192,9 +192,9 @@ func (t Tx) remove(q *fifo, prefix []byte, seq uint64) {
 }
 
 // pop removes and returns the oldest record. Precondition: there is one.
-func (t Tx) pop(q *fifo, prefix []byte) (seq uint64, value []byte) {
+func pop(t *txn.Tx, q *fifo, prefix []byte) (seq uint64, value []byte) {
 	seq, value = q.first, t.MustGet(keyAt(prefix, q.first))
 	t.Spend(len(value) / txn.ReadBytesPerCost)
-	t.remove(q, prefix, seq)
+	remove(t, q, prefix, seq)
 	return seq, value
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // countReply adds the reply of j to the usage of j's queue.
-func (t Tx) countReply(j *job.Job, q *Request) {
+func countReply(t *txn.Tx, j *job.Job, q *Request) {
 	if len(q.Value) > 0 && t.Since(meta.VersionAccounts) {
 		home := t.Home(j)
 		q.account = home.ID
@@ -17,7 +17,7 @@ func (t Tx) countReply(j *job.Job, q *Request) {
 	}
 }
 
-func (t Tx) uncountReply(q *Request) {
+func uncountReply(t *txn.Tx, q *Request) {
 	if q.account != 0 {
 		t.ChargeReplies(t.M.QueueByID(q.account), -int64(len(q.Value)))
 		q.account = 0
@@ -25,9 +25,9 @@ func (t Tx) uncountReply(q *Request) {
 }
 
 // IsNewRequest reports whether a signal is a request that the cluster has not seen.
-func (t Tx) IsNewRequest(c *fsmpb.SendSignal) bool {
-	id, r := t.requestID(c)
-	return c.Request && r == nil && t.request(id) == nil
+func IsNewRequest(t *txn.Tx, c *fsmpb.SendSignal) bool {
+	id, r := requestID(t, c)
+	return c.Request && r == nil && loadRequest(t, id) == nil
 }
 
 // One PurgeReplies command reads up to purgePages pages of purgePage requests, of any namespace.
@@ -38,8 +38,8 @@ const purgePages, purgePage = 100, 32
 // Made, and in Request where the next command continues; zero is the end.
 //
 // If repeated: it finds nothing more.
-func (t Tx) PurgeReplies(c *fsmpb.PurgeReplies) (a txn.Answer) {
-	if a.Refusal = txn.RequireVersion(t.Core(), meta.VersionAccounts, "purging replies needs"); a.Refusal != nil {
+func PurgeReplies(t *txn.Tx, c *fsmpb.PurgeReplies) (a txn.Answer) {
+	if a.Refusal = txn.RequireVersion(t, meta.VersionAccounts, "purging replies needs"); a.Refusal != nil {
 		return a
 	}
 	copy(a.Request[:], c.After)
@@ -47,14 +47,14 @@ func (t Tx) PurgeReplies(c *fsmpb.PurgeReplies) (a txn.Answer) {
 		var ids []record.KeyHash
 		t.Ascend(append(keyRequest(a.Request), 0), []byte{record.TagRequest + 1}, purgePage, func(k, _ []byte) { ids = append(ids, record.KeyHash(k[1:])) })
 		for _, a.Request = range ids {
-			q := t.request(a.Request)
+			q := loadRequest(t, a.Request)
 			if q.Namespace != c.Namespace || len(q.Value) == 0 || t.Now-(q.until-outcomeKeptMS) < c.MinAgeMs {
 				continue
 			}
 			a.Count, a.Made = a.Count+1, a.Made+uint64(len(q.Value))
-			t.uncountReply(q)
+			uncountReply(t, q)
 			q.State, q.Value, q.ErrorType, q.Reason = RequestUnanswered, nil, "", "job "+q.Job.String()+" has replied, but an operator has purged the reply"
-			t.saveRequest(a.Request, q)
+			saveRequest(t, a.Request, q)
 		}
 		if len(ids) < purgePage {
 			a.Request = record.KeyHash{}

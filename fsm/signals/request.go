@@ -32,24 +32,24 @@ const outcomeKeptMS = submit.KeyTTLMS
 
 // sendRequest implements SendSignal for a request, whose own record recognizes a repetition.
 // Precondition: check has accepted c.
-func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) txn.Answer {
-	id, r := t.requestID(c)
+func sendRequest(t *txn.Tx, c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) txn.Answer {
+	id, r := requestID(t, c)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if q := t.request(id); q != nil {
+	if q := loadRequest(t, id); q != nil {
 		return txn.Answer{Job: q.Job, Existing: true, Request: id}
 	}
-	t.saveRequest(id, &Request{Namespace: c.Namespace}) // first, because a step may consume it at once
+	saveRequest(t, id, &Request{Namespace: c.Namespace}) // first, because a step may consume it at once
 	l.request = id
-	a := t.route(c, "", l, from)
+	a := route(t, c, "", l, from)
 	if a.Refusal != nil {
 		t.Del(keyRequest(id))
 		return a
 	}
-	if q := t.request(id); q.Job.IsZero() && !a.Job.IsZero() {
+	if q := loadRequest(t, id); q.Job.IsZero() && !a.Job.IsZero() {
 		q.Job = a.Job
-		t.saveRequest(id, q)
+		saveRequest(t, id, q)
 	}
 	a.Request = id
 	return a
@@ -57,13 +57,13 @@ func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin)
 
 // requestID derives a request's ID from its key and its address as given, so that a repetition is
 // recognized even when the address leads to another job, or to none.
-func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *refusal.Refusal) {
+func requestID(t *txn.Tx, c *fsmpb.SendSignal) (id record.KeyHash, r *refusal.Refusal) {
 	var to string
 	switch {
 	case c.Key == "":
 		r = refusal.New(refusal.CodeInvalid, "a request needs a key")
 	case c.Start != nil:
-		to, _, r = t.checkStart(c)
+		to, _, r = checkStart(t, c)
 	case c.Unique != "":
 		to = "unique " + c.Workflow + " " + c.Unique
 	case c.JobKey != "":
@@ -76,8 +76,8 @@ func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *refusal.Refusa
 	return record.KeyHashOf(c.Namespace, c.Name, to, "request", c.Key), r
 }
 
-// request returns the record of a request, or nil.
-func (t Tx) request(id record.KeyHash) *Request {
+// loadRequest returns the record of a request, or nil.
+func loadRequest(t *txn.Tx, id record.KeyHash) *Request {
 	b := t.Get(keyRequest(id))
 	t.Spend(txn.KeyCost + len(b)/txn.ReadBytesPerCost)
 	if b == nil {
@@ -88,30 +88,30 @@ func (t Tx) request(id record.KeyHash) *Request {
 
 // pending returns the record of a request that has no outcome yet, or nil. id is zero for a plain
 // signal.
-func (t Tx) pending(id record.KeyHash) *Request {
+func pending(t *txn.Tx, id record.KeyHash) *Request {
 	if id == (record.KeyHash{}) {
 		return nil
 	}
-	if q := t.request(id); q != nil && q.State == RequestPending {
+	if q := loadRequest(t, id); q != nil && q.State == RequestPending {
 		return q
 	}
 	return nil
 }
 
-func (t Tx) saveRequest(id record.KeyHash, q *Request) {
+func saveRequest(t *txn.Tx, id record.KeyHash, q *Request) {
 	b := q.encode()
 	t.Set(keyRequest(id), b)
 	t.Spend(txn.KeyCost + len(b)/txn.WriteBytesPerCost)
 }
 
 // conclude stores the outcome of a request and wakes its callers.
-func (t Tx) conclude(id record.KeyHash, q *Request, outcome RequestState) {
+func conclude(t *txn.Tx, id record.KeyHash, q *Request, outcome RequestState) {
 	if q.until != 0 {
 		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
 	}
 	q.State, q.place, q.until = outcome, 0, t.Now+outcomeKeptMS
 	t.SetTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
-	t.saveRequest(id, q)
+	saveRequest(t, id, q)
 	t.Result.Concluded = append(t.Result.Concluded, record.JobID(id))
 	if !q.waiter.Job.IsZero() {
 		t.SetPromptTimer(record.DutyMany, q.waiter)
@@ -119,10 +119,10 @@ func (t Tx) conclude(id record.KeyHash, q *Request, outcome RequestState) {
 }
 
 // FireRequest deletes the outcome of a request.
-func (t Tx) FireRequest(id record.KeyHash) {
+func FireRequest(t *txn.Tx, id record.KeyHash) {
 	if t.Since(meta.VersionAccounts) {
-		if q := t.request(id); q != nil {
-			t.uncountReply(q)
+		if q := loadRequest(t, id); q != nil {
+			uncountReply(t, q)
 		}
 	}
 	t.Del(keyRequest(id))
@@ -130,16 +130,16 @@ func (t Tx) FireRequest(id record.KeyHash) {
 
 // DropRequestIn deletes the outcome of a request, if it belongs to the namespace. The argument
 // stored is its record. Precondition: the namespace has no jobs and no buffered signals left.
-func (t Tx) DropRequestIn(namespace string, id record.KeyHash, stored []byte) {
+func DropRequestIn(t *txn.Tx, namespace string, id record.KeyHash, stored []byte) {
 	if q := decodeRequest(stored); q.Namespace == namespace && q.State != RequestPending {
 		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
-		t.uncountReply(q)
+		uncountReply(t, q)
 		t.Del(keyRequest(id))
 	}
 }
 
 // unanswered returns the list of the pending requests that a job's current run has consumed.
-func (t Tx) unanswered(job record.JobID) (list fifo) {
+func unanswered(t *txn.Tx, job record.JobID) (list fifo) {
 	t.Spend(txn.KeyCost)
 	if b := t.Get(keyUnanswered(job)); b != nil {
 		list = decodeUnanswered(b)
@@ -147,7 +147,7 @@ func (t Tx) unanswered(job record.JobID) (list fifo) {
 	return list
 }
 
-func (t Tx) saveUnanswered(job record.JobID, list fifo) {
+func saveUnanswered(t *txn.Tx, job record.JobID, list fifo) {
 	if list.count == 0 {
 		t.Del(keyUnanswered(job))
 		return
@@ -156,38 +156,38 @@ func (t Tx) saveUnanswered(job record.JobID, list fifo) {
 }
 
 // consumed is called when a step of j gets a signal.
-func (t Tx) consumed(j *job.Job, l *bufferedSignal) {
-	q := t.pending(l.request)
+func consumed(t *txn.Tx, j *job.Job, l *bufferedSignal) {
+	q := pending(t, l.request)
 	if q == nil {
 		return
 	}
 	q.Job, q.consumed, q.place = j.ID, true, t.NextSeq()
-	t.saveRequest(l.request, q)
-	list := t.unanswered(j.ID)
-	t.push(&list, prefixUnanswered(j.ID), q.place, l.request[:])
-	t.saveUnanswered(j.ID, list)
+	saveRequest(t, l.request, q)
+	list := unanswered(t, j.ID)
+	push(t, &list, prefixUnanswered(j.ID), q.place, l.request[:])
+	saveUnanswered(t, j.ID, list)
 }
 
 // unlist removes a request from the list of its job's unanswered ones, if it is there.
-func (t Tx) unlist(q *Request) {
+func unlist(t *txn.Tx, q *Request) {
 	if q.place == 0 {
 		return
 	}
-	list := t.unanswered(q.Job)
-	t.remove(&list, prefixUnanswered(q.Job), q.place)
-	t.saveUnanswered(q.Job, list)
+	list := unanswered(t, q.Job)
+	remove(t, &list, prefixUnanswered(q.Job), q.place)
+	saveUnanswered(t, q.Job, list)
 	q.place = 0
 }
 
 // returned is called when a consumed signal goes back to its buffer. It returns the request's ID
 // if its caller still waits, and otherwise zero.
-func (t Tx) returned(j *job.Job, id record.KeyHash) record.KeyHash {
-	q := t.pending(id)
+func returned(t *txn.Tx, j *job.Job, id record.KeyHash) record.KeyHash {
+	q := pending(t, id)
 	if q == nil || q.place == 0 || q.Job != j.ID { // a later request may have reused the key
 		return record.KeyHash{}
 	}
-	t.unlist(q)
-	t.saveRequest(id, q)
+	unlist(t, q)
+	saveRequest(t, id, q)
 	return id
 }
 
@@ -196,32 +196,32 @@ func (t Tx) returned(j *job.Job, id record.KeyHash) record.KeyHash {
 // copies the request with the results of the original job.
 //
 // Precondition: job.CheckReplies has accepted them.
-func (t Tx) Reply(j *job.Job, replies []*fsmpb.Reply) {
+func Reply(t *txn.Tx, j *job.Job, replies []*fsmpb.Reply) {
 	for _, r := range replies {
 		id := record.KeyHash(r.Request)
-		q := t.request(id)
+		q := loadRequest(t, id)
 		// A retry of the job can answer a request that the failure has left unanswered.
-		if q == nil || q.place == 0 && q.State != RequestUnanswered || !t.descends(j, q.Job) {
+		if q == nil || q.place == 0 && q.State != RequestUnanswered || !descends(t, j, q.Job) {
 			continue
 		}
-		t.unlist(q)
+		unlist(t, q)
 		q.Reason = ""
 		if e := r.Rejection; e != nil {
 			q.ErrorType, q.Reason, q.Value = strings.Clone(e.Type), strings.Clone(e.Message), []byte(e.Details)
-			t.countReply(j, q)
-			t.conclude(id, q, RequestRejected)
+			countReply(t, j, q)
+			conclude(t, id, q, RequestRejected)
 		} else {
 			q.Value = bytes.Clone(r.Value)
-			t.countReply(j, q)
-			t.conclude(id, q, RequestReplied)
+			countReply(t, j, q)
+			conclude(t, id, q, RequestReplied)
 		}
 	}
 }
 
 // descends reports whether j is the job with the given ID, or one of its descendants.
-func (t Tx) descends(j *job.Job, ancestor record.JobID) bool {
+func descends(t *txn.Tx, j *job.Job, ancestor record.JobID) bool {
 	for j != nil && j.ID != ancestor {
-		j = workflow.ParentOf(t.Core(), j)
+		j = workflow.ParentOf(t, j)
 	}
 	return j != nil
 }
@@ -235,33 +235,33 @@ func endOfRun(j *job.Job) string {
 }
 
 // abandonConsumed concludes the requests that a job's ended run has consumed and not answered.
-func (t Tx) abandonConsumed(j *job.Job) { t.abandonOldest(j, 0) }
+func abandonConsumed(t *txn.Tx, j *job.Job) { abandonOldest(t, j, 0) }
 
 // abandonOldest is abandonConsumed for all but the latest keep requests.
-func (t Tx) abandonOldest(j *job.Job, keep uint64) {
+func abandonOldest(t *txn.Tx, j *job.Job, keep uint64) {
 	if !t.Since(meta.VersionRequests) {
 		return
 	}
-	list := t.unanswered(j.ID)
+	list := unanswered(t, j.ID)
 	if list.count <= keep {
 		return
 	}
 	for list.count > keep {
-		_, b := t.pop(&list, prefixUnanswered(j.ID))
+		_, b := pop(t, &list, prefixUnanswered(j.ID))
 		id := record.KeyHash(b)
-		q := t.request(id)
+		q := loadRequest(t, id)
 		q.Reason = endOfRun(j) + " without replying"
-		t.conclude(id, q, RequestUnanswered)
+		conclude(t, id, q, RequestUnanswered)
 	}
-	t.saveUnanswered(j.ID, list)
+	saveUnanswered(t, j.ID, list)
 }
 
 // dropBuffered removes the requests from the inbox of an ended job. Plain signals stay.
-func (t Tx) dropBuffered(j *job.Job) {
+func dropBuffered(t *txn.Tx, j *job.Job) {
 	if !t.Since(meta.VersionRequests) {
 		return
 	}
-	in, changed := t.inbox(j), false
+	in, changed := loadInbox(t, j), false
 	for i := range in.queues {
 		q := &in.queues[i]
 		var seqs []uint64
@@ -271,27 +271,27 @@ func (t Tx) dropBuffered(j *job.Job) {
 		})
 		for n, seq := range seqs {
 			t.Del(keyQueuedRequest(q.id, seq))
-			t.remove(&q.fifo, q.prefix(), seq)
-			t.drop(ids[n], j.ID, endOfRun(j))
+			remove(t, &q.fifo, q.prefix(), seq)
+			drop(t, ids[n], j.ID, endOfRun(j))
 			changed = true
 		}
 	}
 	if changed {
-		t.saveInbox(j, in)
+		saveInbox(t, j, in)
 	}
 }
 
 // drop concludes a request that leaves its buffer without a step to consume it. The buffer belongs
 // to the job, which is zero for a subject.
-func (t Tx) drop(id record.KeyHash, job record.JobID, why string) {
-	q := t.pending(id)
+func drop(t *txn.Tx, id record.KeyHash, job record.JobID, why string) {
+	q := pending(t, id)
 	switch {
 	case q == nil:
 	case q.consumed: // a lost race has returned it, after its handler may have run
 		q.Reason = why + " before a reply"
-		t.conclude(id, q, RequestUnanswered)
+		conclude(t, id, q, RequestUnanswered)
 	default:
 		q.Job, q.Reason = job, why+" before a step consumed the request"
-		t.conclude(id, q, RequestDropped)
+		conclude(t, id, q, RequestDropped)
 	}
 }

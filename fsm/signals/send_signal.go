@@ -41,15 +41,15 @@ const (
 //
 // Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, or none of its steps will
 // receive the signal), TOO_LARGE, STALE (the key was used with another sum).
-func (t Tx) SendSignal(c *fsmpb.SendSignal) txn.Answer { return t.send(c, nil, txn.FromCaller) }
+func SendSignal(t *txn.Tx, c *fsmpb.SendSignal) txn.Answer { return send(t, c, nil, txn.FromCaller) }
 
 // SendMessage is like SendSignal, for a webhook message. A job that it starts may use the headroom
 // that quotas give to messages.
-func (t Tx) SendMessage(c *fsmpb.SendSignal) txn.Answer { return t.send(c, nil, txn.FromWebhook) }
+func SendMessage(t *txn.Tx, c *fsmpb.SendSignal) txn.Answer { return send(t, c, nil, txn.FromWebhook) }
 
 // send implements SendSignal. link is nil unless the signal came through an approval link.
-func (t Tx) send(c *fsmpb.SendSignal, link *Link, from txn.Origin) txn.Answer {
-	if r := t.check(c); r != nil {
+func send(t *txn.Tx, c *fsmpb.SendSignal, link *Link, from txn.Origin) txn.Answer {
+	if r := check(t, c); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	l := &bufferedSignal{
@@ -63,61 +63,61 @@ func (t Tx) send(c *fsmpb.SendSignal, link *Link, from txn.Origin) txn.Answer {
 		l.key = ""
 	}
 	if c.Sum != 0 && strings.HasPrefix(c.Key, job.MessageKeyPrefix) && t.Since(meta.VersionMessages) {
-		return t.sendChecked(c, l, from)
+		return sendChecked(t, c, l, from)
 	}
 	if c.Request && t.Since(meta.VersionRequests) {
-		return t.sendRequest(c, l, from)
+		return sendRequest(t, c, l, from)
 	}
 	if strings.HasPrefix(c.Key, job.MessageKeyPrefix) && t.Since(meta.VersionHolds) {
-		return t.sendFromStep(c, l, from)
+		return sendFromStep(t, c, l, from)
 	}
-	return t.route(c, c.Key, l, from)
+	return route(t, c, c.Key, l, from)
 }
 
 // route sends a signal to the address in c. A repetition of key is ignored, unless key is "".
-func (t Tx) route(c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
+func route(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
 	if c.Subject != "" {
-		return t.toSubject(c, key, l)
+		return toSubject(t, c, key, l)
 	}
 	if c.Start != nil {
-		return t.signalWithStart(c, key, l, from)
+		return signalWithStart(t, c, key, l, from)
 	}
-	j, r := t.targetJob(c)
+	j, r := targetJob(t, c)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	to, sinceMS := j.ID, j.CreatedMS
 	if t.Since(meta.VersionSignalBuffers) && j.Opts.Unique != nil {
-		to, sinceMS = t.inbox(j).chain(j) // the first copy of a repeated signal may have gone to an earlier job of the entity
+		to, sinceMS = loadInbox(t, j).chain(j) // the first copy of a repeated signal may have gone to an earlier job of the entity
 	}
 	dedup := dedupHash(c.Namespace, c.Name, string(to[:]), key)
-	if _, yes := t.repeated(key, dedup, sinceMS); yes {
+	if _, yes := repeated(t, key, dedup, sinceMS); yes {
 		return txn.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
 	if !t.Since(meta.VersionSignalBuffers) {
-		return t.toJobV4(j, l, key, dedup)
+		return toJobV4(t, j, l, key, dedup)
 	}
-	l.direct = c.Unique == "" && t.marksDirect(j)
-	if r := t.accept(j, l, false); r != nil {
+	l.direct = c.Unique == "" && marksDirect(t, j)
+	if r := accept(t, j, l, false); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	t.remember(key, dedup)
-	t.deliverBuffered(j)
+	remember(t, key, dedup)
+	deliverBuffered(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // accept adds a signal to a job's inbox. With force it does so even if no remaining step will
 // receive the signal. That is for an entity, whose next job may receive it, and for a submission
 // that has already created its job and so cannot be rejected.
-func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
+func accept(t *txn.Tx, j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 	if j.State.Ended() {
 		return refusal.New(refusal.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
-	_, waits, r := t.receiver(j, l.name)
+	_, waits, r := receiver(t, j, l.name)
 	if r != nil && !(force && j.Plan.Graph.Listens()) {
 		return r
 	}
-	in := t.inbox(j)
+	in := loadInbox(t, j)
 	if n := in.count(); n >= bufferMax && (!waits || in.find(l.name) != nil) {
 		r := refusal.New(refusal.CodeTooLarge,
 			"job %s has %d buffered signals, the maximum: send more when it has consumed some", j.ID, n)
@@ -125,8 +125,8 @@ func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 		return r.WithSubcode(subcode.InboxFull)
 	}
 	seq := t.NextSeq()
-	t.buffer(in, l.name, seq, l.encode())
-	t.noteAnswer(j, in, seq, l.through)
+	buffer(t, in, l.name, seq, l.encode())
+	noteAnswer(t, j, in, seq, l.through)
 	if q := in.find(l.name); force {
 		q.plainFrom = 0
 	} else if q.plainFrom == 0 && j.Opts.Unique != nil && len(j.Plan.Graph.FunctionSteps()) > 0 && t.Since(meta.VersionHolds) {
@@ -136,11 +136,11 @@ func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 		in.directNames = append(in.directNames, l.name)
 	}
 	in.inherited = 0
-	t.saveInbox(j, in)
+	saveInbox(t, j, in)
 	return nil
 }
 
-func (t Tx) check(c *fsmpb.SendSignal) *refusal.Refusal {
+func check(t *txn.Tx, c *fsmpb.SendSignal) *refusal.Refusal {
 	addresses := 0
 	for _, given := range []bool{len(c.Job) > 0, c.JobKey != "", c.Unique != "", c.Subject != "", c.Start != nil} {
 		if given {
@@ -175,18 +175,18 @@ func (t Tx) check(c *fsmpb.SendSignal) *refusal.Refusal {
 }
 
 // targetJob returns the job that a signal addresses by ID, idempotency key or unique key.
-func (t Tx) targetJob(c *fsmpb.SendSignal) (*job.Job, *refusal.Refusal) {
+func targetJob(t *txn.Tx, c *fsmpb.SendSignal) (*job.Job, *refusal.Refusal) {
 	var j *job.Job
 	what := "job"
 	switch {
 	case c.JobKey != "":
 		what = portable.Sprintf("job with the key %q", c.JobKey)
-		if id, ok := submit.JobOfKey(t.Core(), c.Namespace, c.JobKey); ok {
+		if id, ok := submit.JobOfKey(t, c.Namespace, c.JobKey); ok {
 			j = t.Job(id)
 		}
 	case c.Unique != "":
 		what = portable.Sprintf("job of %s with the unique key %q", c.Workflow, c.Unique)
-		if id, ok := unique.In(t.Tx).HolderOf(c.Namespace, c.Workflow, c.Unique); ok {
+		if id, ok := unique.HolderOf(t, c.Namespace, c.Workflow, c.Unique); ok {
 			j = t.Job(id)
 		}
 	default:
@@ -206,7 +206,7 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*job.Job, *refusal.Refusal) {
 // receiver finds the step that will receive the next signal with the given name. If a step is
 // waiting for it now, waits is true and i is that step. If no step can ever receive the signal,
 // receiver returns a refusal.
-func (t Tx) receiver(j *job.Job, name string) (i uint32, waits bool, r *refusal.Refusal) {
+func receiver(t *txn.Tx, j *job.Job, name string) (i uint32, waits bool, r *refusal.Refusal) {
 	var names []string
 	finished, later := false, false
 	for n := range j.Steps {
@@ -226,10 +226,10 @@ func (t Tx) receiver(j *job.Job, name string) (i uint32, waits bool, r *refusal.
 			later = true
 		}
 	}
-	if may, waits := t.functionReceives(j, name); may || later {
+	if may, waits := functionReceives(t, j, name); may || later {
 		return 0, waits, nil
 	}
-	hint := t.childHint(j, name)
+	hint := childHint(t, j, name)
 	switch {
 	case finished:
 		return 0, false, refusal.New(refusal.CodeConflict, "no step of job %s takes the signal %s any more%s", j.ID, name, hint)
@@ -247,7 +247,7 @@ const maxHintJobs = 32
 
 // childHint returns a hint to append to a rejection, if the signal was probably meant for one of
 // the job's running descendants. Otherwise it returns "".
-func (t Tx) childHint(j *job.Job, name string) string {
+func childHint(t *txn.Tx, j *job.Job, name string) string {
 	if !t.Since(meta.VersionSignalBuffers) {
 		return ""
 	}
@@ -265,7 +265,7 @@ func (t Tx) childHint(j *job.Job, name string) string {
 				}
 				continue
 			}
-			child := t.childOf(parent, uint32(i))
+			child := childOf(t, parent, uint32(i))
 			if child == nil {
 				continue
 			}
@@ -282,7 +282,7 @@ func (t Tx) childHint(j *job.Job, name string) string {
 }
 
 // childOf returns the running child job of a step, or nil.
-func (t Tx) childOf(parent *job.Job, i uint32) *job.Job {
+func childOf(t *txn.Tx, parent *job.Job, i uint32) *job.Job {
 	t.Spend(txn.KeyCost)
 	b := t.Get(record.KeyChild(parent.Ref(i)))
 	if b == nil {

@@ -1,7 +1,7 @@
 // Package signals (server internals) delivers messages from outside the cluster to the steps that
 // wait for them.
 //
-// Tx.SendSignal addresses a signal in one of three ways:
+// SendSignal addresses a signal in one of three ways:
 //
 //   - To a job, by ID or key. The signal goes into the job's inbox (inbox.go).
 //   - To a subject, such as an order number, which a waiting step reads from its input
@@ -19,15 +19,7 @@
 // A request is a signal whose sender waits for the reply of a task (request.go).
 package signals
 
-import (
-	"github.com/fanfold/fanfold/fsm/kernel"
-)
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
+import "github.com/fanfold/fanfold/fsm/kernel"
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }

@@ -114,14 +114,14 @@ func decodeLinkHistory(b []byte) *linkHistory {
 	return h
 }
 
-func (t Tx) linkHistory(j *job.Job) *linkHistory {
+func loadLinkHistory(t *txn.Tx, j *job.Job) *linkHistory {
 	b := t.Get(keyLinkHistory(j.ID))
 	t.Spend(txn.KeyCost + len(b)/txn.ReadBytesPerCost)
 	return decodeLinkHistory(b)
 }
 
 // saveLinkHistory stores a history. The caller saves the inbox.
-func (t Tx) saveLinkHistory(j *job.Job, in *inbox, h *linkHistory) {
+func saveLinkHistory(t *txn.Tx, j *job.Job, in *inbox, h *linkHistory) {
 	b := h.encode()
 	t.Spend(txn.KeyCost + len(b)/txn.WriteBytesPerCost)
 	t.Set(keyLinkHistory(j.ID), b)
@@ -129,37 +129,37 @@ func (t Tx) saveLinkHistory(j *job.Job, in *inbox, h *linkHistory) {
 }
 
 // noteLink remembers the question of a new link that sends a signal.
-func (t Tx) noteLink(j *job.Job, l *Link) {
+func noteLink(t *txn.Tx, j *job.Job, l *Link) {
 	if l.question != nil || !t.Since(meta.VersionQuestions) {
 		return
 	}
-	h := t.linkHistory(j)
+	h := loadLinkHistory(t, j)
 	link := newestLink{signal: hashText(l.Signal), asks: l.hashQuestion()}
 	h.newest = slices.DeleteFunc(h.newest, func(older newestLink) bool { return older.signal == link.signal })
 	h.newest = appendLimited(h.newest, link, linksMax)
-	in := t.inbox(j)
-	t.saveLinkHistory(j, in, h)
-	t.saveInbox(j, in)
+	in := loadInbox(t, j)
+	saveLinkHistory(t, j, in, h)
+	saveInbox(t, j, in)
 }
 
 // noteAnswer remembers that the signal with the arrival number seq has come through l, unless that is
 // nil. The caller saves the inbox.
-func (t Tx) noteAnswer(j *job.Job, in *inbox, seq uint64, l *Link) {
+func noteAnswer(t *txn.Tx, j *job.Job, in *inbox, seq uint64, l *Link) {
 	if l == nil || !t.Since(meta.VersionQuestions) {
 		return
 	}
-	h := t.linkHistory(j)
+	h := loadLinkHistory(t, j)
 	answer := linkAnswer{seq: seq, asks: l.hashQuestion(), person: l.Person, atMS: t.Wall}
 	h.answers = appendLimited(h.answers, answer, linksMax)
-	t.saveLinkHistory(j, in, h)
+	saveLinkHistory(t, j, in, h)
 }
 
 // noteIfStale is called when a wait takes the signal with the arrival number seq.
-func (t Tx) noteIfStale(j *job.Job, in *inbox, name string, seq uint64) {
+func noteIfStale(t *txn.Tx, j *job.Job, in *inbox, name string, seq uint64) {
 	if !in.hasLinkHistory {
 		return
 	}
-	h := t.linkHistory(j)
+	h := loadLinkHistory(t, j)
 	i := slices.IndexFunc(h.answers, func(a linkAnswer) bool { return a.seq == seq })
 	if i < 0 {
 		return
@@ -175,7 +175,7 @@ func (t Tx) noteIfStale(j *job.Job, in *inbox, name string, seq uint64) {
 	}
 	stale := StaleAnswer{Signal: name, Person: answer.person, AnsweredMS: answer.atMS, TakenMS: t.Wall}
 	h.stale = appendLimited(h.stale, stale, staleAnswersMax)
-	t.saveLinkHistory(j, in, h)
+	saveLinkHistory(t, j, in, h)
 }
 
 // StaleAnswers returns the latest stale answers that a job has taken, and the number of earlier ones.

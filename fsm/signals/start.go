@@ -16,8 +16,8 @@ import (
 // job ended between them.
 
 // signalWithStart submits the signal's job unless it exists, and sends the signal to it.
-func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
-	to, opts, r := t.checkStart(c)
+func signalWithStart(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
+	to, opts, r := checkStart(t, c)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -28,10 +28,10 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, 
 		}
 	}
 	h := dedupHash(c.Namespace, c.Name, to, key)
-	if o, yes := t.repeated(key, h, sinceMS); yes {
+	if o, yes := repeated(t, key, h, sinceMS); yes {
 		return txn.Answer{Job: o.job, Existing: true}
 	}
-	a := submit.SubmitJob(t.Core(), c.Start, from)
+	a := submit.SubmitJob(t, c.Start, from)
 	if a.Refusal != nil {
 		return a
 	}
@@ -42,11 +42,11 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, 
 			a.Job, c.Start.Key)
 	}
 	if !t.Since(meta.VersionSignalBuffers) {
-		r = t.toJobV4(j, l, key, h).Refusal
+		r = toJobV4(t, j, l, key, h).Refusal
 	} else {
-		r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing)
+		r = acceptWithSubmission(t, j, l, c.Start, opts, !a.Existing)
 		if r == nil {
-			t.remember(key, h)
+			remember(t, key, h)
 		}
 	}
 	if r != nil {
@@ -67,26 +67,28 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, 
 
 // acceptWithSubmission gives a job a signal that came with a submission. The flag created says
 // whether that submission created the job.
-func (t Tx) acceptWithSubmission(j *job.Job, l *bufferedSignal, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *refusal.Refusal {
+func acceptWithSubmission(
+	t *txn.Tx, j *job.Job, l *bufferedSignal, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool,
+) *refusal.Refusal {
 	entity := opts.Unique != nil && j.Opts.Unique != nil
-	if r := t.accept(j, l, entity || created); r != nil {
+	if r := accept(t, j, l, entity || created); r != nil {
 		return r
 	}
 	if entity {
-		t.keepSubmission(j, c, opts)
+		keepSubmission(t, j, c, opts)
 	}
 	if entity && created {
-		in := t.inbox(j)
+		in := loadInbox(t, j)
 		in.inherited = 1
-		t.saveInbox(j, in)
+		saveInbox(t, j, in)
 	}
-	t.deliverBuffered(j)
+	deliverBuffered(t, j)
 	return nil
 }
 
 // checkStart validates the submission that comes with a signal. The first result identifies the job
 // for deduplication: by its unique key, its idempotency key, or else its ID.
-func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *refusal.Refusal) {
+func checkStart(t *txn.Tx, c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *refusal.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
 		return to, nil, refusal.New(refusal.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")
@@ -95,7 +97,7 @@ func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, 
 	if err != nil {
 		return to, nil, refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
-	if !hasWait(graph, c.Name) && !t.declaresFunction(c.Namespace, graph) {
+	if !hasWait(graph, c.Name) && !declaresFunction(t, c.Namespace, graph) {
 		return to, nil, refusal.New(refusal.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
 	}
 	opts, err = job.ParseOptions(s.Options)

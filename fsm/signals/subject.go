@@ -38,61 +38,61 @@ func decodeUsage(b []byte) (a usage) {
 }
 
 // addUsage adds a signal of the given size to the usage, or removes it if n is -1.
-func (t Tx) addUsage(n, size int) {
+func addUsage(t *txn.Tx, n, size int) {
 	a := decodeUsage(t.Get(keyUsage()))
 	t.Set(keyUsage(), usage{a.n + uint64(n), a.bytes + uint64(n*size)}.encode())
 }
 
 // toSubject delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) txn.Answer {
+func toSubject(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSignal) txn.Answer {
 	if !t.Since(meta.VersionSignalBuffers) {
-		return t.toSubjectV4(c, l)
+		return toSubjectV4(t, c, l)
 	}
 	dedup := dedupHash(c.Namespace, c.Name, c.Subject, key)
-	if _, yes := t.repeated(key, dedup, 0); yes {
+	if _, yes := repeated(t, key, dedup, 0); yes {
 		return txn.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
-	waiter, n := t.firstWaiter(h), t.subject(h).signals.count
+	waiter, n := firstWaiter(t, h), loadSubject(t, h).signals.count
 	if a := decodeUsage(t.Get(keyUsage())); (waiter == nil || n > 0) && (n >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax) {
 		r := refusal.New(refusal.CodeTooLarge,
 			"the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them",
 			n, c.Name, c.Subject, a.n)
 		return txn.Answer{Refusal: r.WithSubcode(subcode.SubjectFull)}
 	}
-	t.rememberIn(c.Namespace, key, dedup)
-	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)
-	t.serveSubject(h)
-	if waiter == nil || t.subject(h).signals.count > 0 {
+	rememberIn(t, c.Namespace, key, dedup)
+	bufferForSubject(t, c.Namespace, h, t.NextSeq(), l)
+	serveSubject(t, h)
+	if waiter == nil || loadSubject(t, h).signals.count > 0 {
 		return txn.Answer{}
 	}
 	return txn.Answer{Job: waiter.ID, State: waiter.State}
 }
 
 // FireLetter deletes a signal for a subject that no step has received within a week.
-func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
+func FireLetter(t *txn.Tx, h record.KeyHash, seq uint64) {
 	b := t.Get(keySubjectSignal(h, seq))
 	if b == nil {
 		return
 	}
-	t.addUsage(-1, len(b))
+	addUsage(t, -1, len(b))
 	if !t.Since(meta.VersionSignalBuffers) {
 		t.Del(keySubjectSignal(h, seq))
 		return
 	}
-	t.drop(decodeSignal(b).request, record.JobID{}, "a week passed")
-	x := t.subject(h)
-	t.remove(&x.signals, prefixSubjectSignals(h), seq)
-	t.saveSubject(h, x)
+	drop(t, decodeSignal(b).request, record.JobID{}, "a week passed")
+	x := loadSubject(t, h)
+	remove(t, &x.signals, prefixSubjectSignals(h), seq)
+	saveSubject(t, h, x)
 }
 
 // subjectText returns the subject that a step waits for, or "" if it has none.
-func (t Tx) subjectText(j *job.Job, i uint32) string {
+func subjectText(t *txn.Tx, j *job.Job, i uint32) string {
 	sp := &j.Plan.Steps[i]
 	if sp.Opts.Subject == "" {
 		return ""
 	}
-	return payload.ScalarOfInput(t.Core(), j, i, sp.Opts.Subject)
+	return payload.ScalarOfInput(t, j, i, sp.Opts.Subject)
 }
 
 // subjectIndex describes the buffered signals and the waiting steps of one subject. It is stored
@@ -131,9 +131,9 @@ func unindexedBelow(get func(key []byte) []byte) uint64 {
 	return math.MaxUint64
 }
 
-// subject reads the index of a subject, and builds it for old records if necessary. The result is a
+// loadSubject reads the index of a subject, and builds it for old records if necessary. The result is a
 // copy: a caller that changes it must call saveSubject before anything else uses the subject.
-func (t Tx) subject(h record.KeyHash) *subjectIndex {
+func loadSubject(t *txn.Tx, h record.KeyHash) *subjectIndex {
 	t.Spend(txn.KeyCost)
 	if b := t.Get(keySubject(h)); b != nil {
 		return decodeSubjectIndex(b)
@@ -143,12 +143,12 @@ func (t Tx) subject(h record.KeyHash) *subjectIndex {
 	t.Ascend(keyWaits(h, 0), keyWaits(h, end), 0, func(k, _ []byte) { x.waits.note(seqOf(k)) })
 	if n := x.signals.count + x.waits.count; n > 0 {
 		t.Spend(txn.KeyCost * int(n))
-		t.saveSubject(h, x)
+		saveSubject(t, h, x)
 	}
 	return x
 }
 
-func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
+func saveSubject(t *txn.Tx, h record.KeyHash, x *subjectIndex) {
 	if t.Get(keyIndexedFrom()) == nil {
 		t.Set(keyIndexedFrom(), record.EncodeCount(t.NextSeq()))
 	}
@@ -160,30 +160,30 @@ func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
 }
 
 // bufferForSubject buffers a signal for up to a week, ordered by its arrival number seq.
-func (t Tx) bufferForSubject(namespace string, h record.KeyHash, seq uint64, l *bufferedSignal) {
+func bufferForSubject(t *txn.Tx, namespace string, h record.KeyHash, seq uint64, l *bufferedSignal) {
 	l.until = t.Now + keptMS
-	b, x := l.encode(), t.subject(h)
+	b, x := l.encode(), loadSubject(t, h)
 	x.namespace = namespace
-	t.push(&x.signals, prefixSubjectSignals(h), seq, b)
-	t.saveSubject(h, x)
-	t.addUsage(+1, len(b))
+	push(t, &x.signals, prefixSubjectSignals(h), seq, b)
+	saveSubject(t, h, x)
+	addUsage(t, +1, len(b))
 	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 }
 
 // popForSubject removes and returns a subject's oldest signal. Precondition: there is one.
-func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *bufferedSignal) {
-	x := t.subject(h)
-	seq, b := t.pop(&x.signals, prefixSubjectSignals(h))
-	t.saveSubject(h, x)
-	t.addUsage(-1, len(b))
+func popForSubject(t *txn.Tx, h record.KeyHash) (seq uint64, l *bufferedSignal) {
+	x := loadSubject(t, h)
+	seq, b := pop(t, &x.signals, prefixSubjectSignals(h))
+	saveSubject(t, h, x)
+	addUsage(t, -1, len(b))
 	l = decodeSignal(b)
 	t.ClearTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return seq, l
 }
 
 // subjectOfStep returns the hash of the subject that a step waits for, and whether it has one.
-func (t Tx) subjectOfStep(j *job.Job, i uint32) (h record.KeyHash, ok bool) {
-	subject := t.subjectText(j, i)
+func subjectOfStep(t *txn.Tx, j *job.Job, i uint32) (h record.KeyHash, ok bool) {
+	subject := subjectText(t, j, i)
 	if subject == "" {
 		return h, false
 	}
@@ -191,47 +191,47 @@ func (t Tx) subjectOfStep(j *job.Job, i uint32) (h record.KeyHash, ok bool) {
 }
 
 // unlisten removes a step from the waiters of its subject, if it is among them.
-func (t Tx) unlisten(j *job.Job, i uint32) {
-	h, ok := t.subjectOfStep(j, i)
+func unlisten(t *txn.Tx, j *job.Job, i uint32) {
+	h, ok := subjectOfStep(t, j, i)
 	if ok && t.Get(keyWaits(h, j.Steps[i].Seq)) != nil {
-		t.dropWaiter(h, j.Steps[i].Seq)
+		dropWaiter(t, h, j.Steps[i].Seq)
 	}
 }
 
-func (t Tx) dropWaiter(h record.KeyHash, seq uint64) {
-	x := t.subject(h)
-	t.remove(&x.waits, prefixWaits(h), seq)
-	t.saveSubject(h, x)
+func dropWaiter(t *txn.Tx, h record.KeyHash, seq uint64) {
+	x := loadSubject(t, h)
+	remove(t, &x.waits, prefixWaits(h), seq)
+	saveSubject(t, h, x)
 }
 
 // firstWaiter returns the job whose step has waited longest for a subject, or nil. It checks each
 // entry against its job, whose ID may have been reused, and drops the entries of steps that no
 // longer wait.
-func (t Tx) firstWaiter(h record.KeyHash) *job.Job {
+func firstWaiter(t *txn.Tx, h record.KeyHash) *job.Job {
 	for {
-		waits := t.subject(h).waits
+		waits := loadSubject(t, h).waits
 		if waits.count == 0 {
 			return nil
 		}
 		ref, _ := record.ParseRef(t.MustGet(keyWaits(h, waits.first)))
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) &&
 			j.Steps[ref.Step].Seq == waits.first && listens(j, ref.Step) {
-			if own, _ := t.subjectOfStep(j, ref.Step); own == h {
+			if own, _ := subjectOfStep(t, j, ref.Step); own == h {
 				return j
 			}
 		}
-		t.dropWaiter(h, waits.first)
+		dropWaiter(t, h, waits.first)
 	}
 }
 
 // serveSubject delivers a subject's buffered signals to its waiting steps, both in FIFO order.
-func (t Tx) serveSubject(h record.KeyHash) {
-	for t.subject(h).signals.count > 0 {
-		j := t.firstWaiter(h)
+func serveSubject(t *txn.Tx, h record.KeyHash) {
+	for loadSubject(t, h).signals.count > 0 {
+		j := firstWaiter(t, h)
 		if j == nil {
 			return
 		}
-		if !t.deliverOldest(j, false) || t.Spent() && t.subject(h).signals.count > 0 {
+		if !deliverOldest(t, j, false) || t.Spent() && loadSubject(t, h).signals.count > 0 {
 			t.SetTimerSoon(record.DutySubject, record.TaskRef{Job: record.JobID(h)})
 			return
 		}
@@ -239,18 +239,18 @@ func (t Tx) serveSubject(h record.KeyHash) {
 }
 
 // FireSubject resumes the delivery of a subject's signals.
-func (t Tx) FireSubject(h record.KeyHash) { t.serveSubject(h) }
+func FireSubject(t *txn.Tx, h record.KeyHash) { serveSubject(t, h) }
 
 // DropSubjectIn deletes the buffered signals of the subject with hash h, if the subject belongs to
 // the namespace. The argument stored is its encoded index.
-func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
+func DropSubjectIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
 	x := decodeSubjectIndex(stored)
 	if x.namespace != namespace {
 		return
 	}
 	for range x.signals.count {
 		t.Spend(2 * txn.KeyCost)
-		_, l := t.popForSubject(h)
-		t.drop(l.request, record.JobID{}, "its namespace was deleted")
+		_, l := popForSubject(t, h)
+		drop(t, l.request, record.JobID{}, "its namespace was deleted")
 	}
 }

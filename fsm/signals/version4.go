@@ -15,17 +15,17 @@ import (
 // it, so its behavior must not change.
 
 // toJobV4 delivers a signal to the step of a job that waits for it, or buffers it for a later step.
-func (t Tx) toJobV4(j *job.Job, l *bufferedSignal, key string, dedup record.KeyHash) txn.Answer {
+func toJobV4(t *txn.Tx, j *job.Job, l *bufferedSignal, key string, dedup record.KeyHash) txn.Answer {
 	if j.State.Ended() {
 		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
-	i, waits, r := t.receiver(j, l.name)
+	i, waits, r := receiver(t, j, l.name)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if waits {
-		t.remember(key, dedup)
-		t.endWait(j, i, l.doc())
+		remember(t, key, dedup)
+		endWait(t, j, i, l.doc())
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	buffered := 0
@@ -36,13 +36,13 @@ func (t Tx) toJobV4(j *job.Job, l *bufferedSignal, key string, dedup record.KeyH
 		return txn.Reject(refusal.CodeTooLarge,
 			"job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, buffered)
 	}
-	t.remember(key, dedup)
+	remember(t, key, dedup)
 	t.Set(keyInboxV4(j.ID, t.NextSeq()), l.encode())
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // toSubjectV4 delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
+func toSubjectV4(t *txn.Tx, c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
 	dedup := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
 	if c.Key != "" && t.Get(keyDedup(dedup)) != nil {
 		return txn.Answer{Existing: true}
@@ -55,9 +55,9 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
 		waits = append(waits, ref)
 	})
 	if len(waits) > 0 {
-		t.remember(c.Key, dedup)
+		remember(t, c.Key, dedup)
 		j := t.Job(waits[0].Job)
-		t.endWait(j, waits[0].Step, l.doc())
+		endWait(t, j, waits[0].Step, l.doc())
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	buffered := 0
@@ -70,18 +70,18 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
 			"nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them",
 			c.Name, c.Subject, buffered, a.n)
 	}
-	t.remember(c.Key, dedup)
+	remember(t, c.Key, dedup)
 	l.until = t.Now + keptMS
 	b, seq := l.encode(), t.NextSeq()
 	t.Set(keySubjectSignal(h, seq), b)
-	t.addUsage(+1, len(b))
+	addUsage(t, +1, len(b))
 	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return txn.Answer{}
 }
 
 // stepWaitsV4 gives a step that starts to wait its oldest buffered signal. If there is none, it
 // registers the step under its subject.
-func (t Tx) stepWaitsV4(j *job.Job, i uint32) {
+func stepWaitsV4(t *txn.Tx, j *job.Job, i uint32) {
 	name := j.Plan.Steps[i].Step.Task
 	low := record.KeyData(j.ID, record.PartSignal)
 	var found []byte
@@ -95,10 +95,10 @@ func (t Tx) stepWaitsV4(j *job.Job, i uint32) {
 	})
 	if taken != nil {
 		t.Del(found)
-		workflow.CompleteWait(t.Core(), j, i, taken.doc())
+		workflow.CompleteWait(t, j, i, taken.doc())
 		return
 	}
-	subject := t.subjectText(j, i)
+	subject := subjectText(t, j, i)
 	if subject == "" {
 		return
 	}
@@ -113,8 +113,8 @@ func (t Tx) stepWaitsV4(j *job.Job, i uint32) {
 	if taken != nil {
 		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
 		t.Del(found)
-		t.addUsage(-1, size)
-		workflow.CompleteWait(t.Core(), j, i, taken.doc())
+		addUsage(t, -1, size)
+		workflow.CompleteWait(t, j, i, taken.doc())
 		return
 	}
 	t.Set(keyWaits(h, j.Steps[i].Seq), record.AppendRef(nil, j.Ref(i)))

@@ -26,10 +26,10 @@ const (
 // It never rejects the command. Lines from an attempt whose lease has ended are dropped and
 // counted. Lines from a revoked attempt are accepted, because they may show how the task was
 // interrupted.
-func (t Tx) LogTask(c *fsmpb.LogTask) txn.Answer {
+func LogTask(t *txn.Tx, c *fsmpb.LogTask) txn.Answer {
 	for _, l := range c.Tasks {
-		ref, fence, _, held, refusal := worker.FindReported(t.Core(), c.Session, l.Fence, l.Task)
-		if refusal != nil || held == nil || !t.appendLog(ref, fence, l) {
+		ref, fence, _, held, refusal := worker.FindReported(t, c.Session, l.Fence, l.Task)
+		if refusal != nil || held == nil || !appendLog(t, ref, fence, l) {
 			t.Counters().LogLinesDropped += uint64(len(l.Lines))
 		}
 	}
@@ -39,7 +39,7 @@ func (t Tx) LogTask(c *fsmpb.LogTask) txn.Answer {
 // appendLog adds a chunk to a job's log and evicts old chunks as needed. It stores nothing and
 // reports false if the attempt does not belong to the job, as when the job was purged and its ID
 // reused.
-func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines) bool {
+func appendLog(t *txn.Tx, ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines) bool {
 	j := t.Job(ref.Job)
 	if j == nil {
 		return false
@@ -48,13 +48,13 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	if tk == nil || !tk.Runs(fence) {
 		return false
 	}
-	t.addChunk(j, logChunk{ref: ref, fence: fence, attempt: tk.Attempts + 1, lines: l.Lines}, uint64(l.Dropped))
+	addChunk(t, j, logChunk{ref: ref, fence: fence, attempt: tk.Attempts + 1, lines: l.Lines}, uint64(l.Dropped))
 	return true
 }
 
 // addChunk stores a chunk unless it is empty, and counts the lines that its worker has dropped.
-func (t Tx) addChunk(j *job.Job, c logChunk, dropped uint64) {
-	ref, log := c.ref, t.jobLog(j)
+func addChunk(t *txn.Tx, j *job.Job, c logChunk, dropped uint64) {
+	ref, log := c.ref, loadJobLog(t, j)
 	log.Dropped += dropped
 	if j.Plan.Graph.Again != nil && t.Since(meta.VersionPastRuns) {
 		c.run = job.ReadRunInfo(t, j.ID).Number
@@ -64,7 +64,7 @@ func (t Tx) addChunk(j *job.Job, c logChunk, dropped uint64) {
 	}
 	if len(c.lines) > 0 {
 		b := c.encode()
-		task := t.taskLog(ref)
+		task := loadTaskLog(t, ref)
 		task.chunks = append(task.chunks, chunkInfo{log.Next, uint64(len(b))})
 		task.bytes += uint64(len(b))
 		log.Bytes += uint64(len(b))
@@ -72,11 +72,11 @@ func (t Tx) addChunk(j *job.Job, c logChunk, dropped uint64) {
 		log.Next++
 		t.Counters().LogLines += uint64(len(c.lines))
 		for task.bytes > LogTaskMax && len(task.chunks) > 1 || len(task.chunks) > LogChunksMax {
-			t.dropLogChunk(j, log, task)
+			dropLogChunk(t, j, log, task)
 		}
 		t.Set(record.KeyTaskLog(ref), task.encode())
 		for log.Bytes > LogJobMax {
-			t.dropOldestLog(j, log)
+			dropOldestLog(t, j, log)
 		}
 	}
 	t.Set(record.KeyJobLog(j.ID), log.encode())
@@ -84,7 +84,7 @@ func (t Tx) addChunk(j *job.Job, c logChunk, dropped uint64) {
 }
 
 // dropLogChunk evicts the oldest chunk of a task.
-func (t Tx) dropLogChunk(j *job.Job, log *jobLog, task *taskLog) {
+func dropLogChunk(t *txn.Tx, j *job.Job, log *jobLog, task *taskLog) {
 	key := record.KeyLogChunk(j.ID, task.chunks[0].n)
 	lines := uint64(len(decodeLogChunk(t.MustGet(key)).lines))
 	t.Del(key)
@@ -97,15 +97,15 @@ func (t Tx) dropLogChunk(j *job.Job, log *jobLog, task *taskLog) {
 
 // dropOldestLog evicts the oldest chunk of a job. It has to search for it, because evictions by
 // dropLogChunk leave gaps in the numbering.
-func (t Tx) dropOldestLog(j *job.Job, log *jobLog) {
+func dropOldestLog(t *txn.Tx, j *job.Job, log *jobLog) {
 	var ref record.TaskRef
 	t.Ascend(record.KeyLogChunk(j.ID, log.First), record.KeyLogChunk(j.ID, log.Next), 1, func(k, v []byte) {
 		log.First = record.ParseLogChunk(k) + 1
 		ref = decodeLogChunk(v).ref
 		ref.Job = j.ID
 	})
-	task := t.taskLog(ref)
-	t.dropLogChunk(j, log, task)
+	task := loadTaskLog(t, ref)
+	dropLogChunk(t, j, log, task)
 	if len(task.chunks) == 0 {
 		t.Del(record.KeyTaskLog(ref))
 		return
@@ -137,7 +137,7 @@ func DecodeJobLog(b []byte) *jobLog {
 	return l
 }
 
-func (t Tx) jobLog(j *job.Job) *jobLog {
+func loadJobLog(t *txn.Tx, j *job.Job) *jobLog {
 	if b := t.Get(record.KeyJobLog(j.ID)); b != nil {
 		return DecodeJobLog(b)
 	}
@@ -175,7 +175,7 @@ func decodeTaskLog(b []byte) *taskLog {
 	return l
 }
 
-func (t Tx) taskLog(ref record.TaskRef) *taskLog {
+func loadTaskLog(t *txn.Tx, ref record.TaskRef) *taskLog {
 	if b := t.Get(record.KeyTaskLog(ref)); b != nil {
 		return decodeTaskLog(b)
 	}
@@ -229,11 +229,11 @@ func decodeLogChunk(b []byte) *logChunk {
 // RunEnded deletes the log of a run before its job continues as new, before VersionPastRuns. Every
 // run reuses the same keys, so a scan would step over the tombstones of all earlier runs. A short
 // log is therefore read key by key.
-func (t Tx) RunEnded(j *job.Job) {
+func RunEnded(t *txn.Tx, j *job.Job) {
 	if !j.Logged || t.Since(meta.VersionPastRuns) {
 		return
 	}
-	log := t.jobLog(j)
+	log := loadJobLog(t, j)
 	drop := func(key, chunk []byte) {
 		ref := decodeLogChunk(chunk).ref
 		ref.Job = j.ID

@@ -23,7 +23,7 @@ const (
 
 // FieldMissing logs that the result of step i lacks a field. Every step of a branch evaluates its
 // condition, so it skips a warning that the log already has.
-func (t Tx) FieldMissing(j *job.Job, i uint32, field string) {
+func FieldMissing(t *txn.Tx, j *job.Job, i uint32, field string) {
 	c := logChunk{ref: j.Ref(i), attempt: 1}
 	if b := j.ResultOf(t, c.ref); b != nil {
 		r := job.DecodeResult(b)
@@ -35,7 +35,7 @@ func (t Tx) FieldMissing(j *job.Job, i uint32, field string) {
 	t.Spend(txn.KeyCost * (3 + len(logged)))
 	if !slices.Contains(logged, text) {
 		c.lines = []*fsmpb.LogLine{{TimeMs: t.Wall, Level: levelWarn, Text: text}}
-		t.addChunk(j, c, 0)
+		addChunk(t, j, c, 0)
 	}
 }
 

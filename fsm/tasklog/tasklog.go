@@ -1,6 +1,6 @@
 // Package tasklog (server internals) stores the lines that running tasks write to sdk.Log.
 //
-// Tx.LogTask stores the lines of one task in one command as a chunk. Chunks are numbered
+// LogTask stores the lines of one task in one command as a chunk. Chunks are numbered
 // consecutively within a job, so View.Logs follows all of a job's tasks with one cursor. The job
 // and each task have a header that tracks their chunks and total size. When a task exceeds
 // LogTaskMax or a job exceeds LogJobMax, its oldest chunks are evicted. A log is deleted with its
@@ -14,12 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }

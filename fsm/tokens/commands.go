@@ -21,7 +21,7 @@ const nodeKeyMax = 64 // bytes
 //
 // Refusals: INVALID, TOO_LARGE, CONFLICT (the name or secret is in use, or the first token is not a
 // permanent admin token).
-func (t Tx) SetToken(c *fsmpb.SetToken) txn.Answer {
+func SetToken(t *txn.Tx, c *fsmpb.SetToken) txn.Answer {
 	role := Role(c.Role)
 	switch {
 	case !t.Since(meta.VersionTokens):
@@ -51,7 +51,7 @@ func (t Tx) SetToken(c *fsmpb.SetToken) txn.Answer {
 			return txn.Reject(refusal.CodeConflict,
 				"the first token must be an admin token without an expiry, because it turns on authentication for all clients")
 		}
-		return t.storeToken(next, nil, t.storeNodeKey(c.Nodes))
+		return storeToken(t, next, nil, storeNodeKey(t, c.Nodes))
 	}
 	old := set.all[c.Name]
 	switch {
@@ -66,27 +66,27 @@ func (t Tx) SetToken(c *fsmpb.SetToken) txn.Answer {
 	}
 	nodeKey := set.nodeKey
 	if len(nodeKey) == 0 { // the first token predates inter-node keys
-		nodeKey = t.storeNodeKey(c.Nodes)
+		nodeKey = storeNodeKey(t, c.Nodes)
 	}
-	return t.storeToken(next, set.all, nodeKey)
+	return storeToken(t, next, set.all, nodeKey)
 }
 
 // storeNodeKey stores the inter-node key, unless it is empty, and returns it.
-func (t Tx) storeNodeKey(nodeKey []byte) []byte {
+func storeNodeKey(t *txn.Tx, nodeKey []byte) []byte {
 	if len(nodeKey) > 0 {
-		t.Tx.Set(NodesRecord(nodeKey))
+		t.Set(NodesRecord(nodeKey))
 	}
 	return nodeKey
 }
 
-func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) txn.Answer {
+func storeToken(t *txn.Tx, next *Token, old map[string]*Token, nodeKey []byte) txn.Answer {
 	all := maps.Clone(old)
 	if all == nil {
 		all = map[string]*Token{}
 	}
 	all[next.Name] = next
 	t.Set(keyToken(next.Name), next.encode())
-	t.publish(newSet(all, nodeKey))
+	publish(t, newSet(all, nodeKey))
 	return txn.Answer{}
 }
 
@@ -94,7 +94,7 @@ func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) txn.A
 //
 // Refusals: NOT_FOUND, CONFLICT (it is the last admin token without an expiry, and other tokens
 // exist).
-func (t Tx) DeleteToken(c *fsmpb.DeleteToken) txn.Answer {
+func DeleteToken(t *txn.Tx, c *fsmpb.DeleteToken) txn.Answer {
 	set := currentSet(t.M).Load()
 	if set == nil || set.all[c.Name] == nil {
 		return txn.Reject(refusal.CodeNotFound, "there is no token %q: `fanfold token list` lists them", refusal.Truncate(c.Name, 255))
@@ -110,6 +110,6 @@ func (t Tx) DeleteToken(c *fsmpb.DeleteToken) txn.Answer {
 	if len(all) == 0 {
 		t.Del(keyNodes())
 	}
-	t.publish(newSet(all, set.nodeKey))
+	publish(t, newSet(all, set.nodeKey))
 	return txn.Answer{}
 }

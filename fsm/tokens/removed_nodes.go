@@ -16,7 +16,7 @@ import (
 // is idempotent.
 //
 // Refusals: INVALID.
-func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) txn.Answer {
+func SetNodeRemoved(t *txn.Tx, c *fsmpb.SetNodeRemoved) txn.Answer {
 	switch {
 	case !t.Since(meta.VersionRemovedNodes):
 		return txn.Reject(refusal.CodeInvalid, "recording removed nodes needs cluster version %d", meta.VersionRemovedNodes)

@@ -1,8 +1,8 @@
 // Package tokens (server internals) stores the cluster's access tokens, and the list of nodes that
 // were removed from it.
 //
-// A Token has a Role and a scope (Bound). Only the hash of its secret is stored. Tx.SetToken and
-// Tx.DeleteToken change the tokens, and Of returns an immutable Set with which any goroutine can
+// A Token has a Role and a scope (Bound). Only the hash of its secret is stored. SetToken and
+// DeleteToken change the tokens, and Of returns an immutable Set with which any goroutine can
 // authenticate a caller.
 //
 // Authentication is on exactly while at least one token exists. One of them is then always an admin
@@ -18,12 +18,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // Checker adds the invariants of tokens to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
@@ -50,7 +44,7 @@ func Load(m *kernel.Machine) {
 // publish makes a new set of tokens visible to other goroutines. It also requests a commit to the
 // store right after the entry. Otherwise a later rollback would briefly expose the previous tokens
 // again.
-func (t Tx) publish(s *Set) {
+func publish(t *txn.Tx, s *Set) {
 	currentSet(t.M).Store(s)
 	t.EndBatch()
 }
@@ -62,9 +56,9 @@ type memory struct {
 	removed atomic.Pointer[map[string]bool] // node IDs
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryTokens).(*memory) }
+func memoryOf(m txn.MemoryOwner) *memory { return m.FeatureMemory(txn.MemoryTokens).(*memory) }
 
-func currentSet(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
+func currentSet(m txn.MemoryOwner) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 
 // Of returns the cluster's current tokens, or nil if there are none and authentication is off. It
 // is safe for concurrent use.

@@ -27,14 +27,14 @@ import (
 const maxParallelChildren = 1_000
 
 // addChildren appends to doc the IDs of a step's child jobs that may need compensation.
-func (t Tx) addChildren(j *job.Job, i uint32, doc *jsonList) (added bool, err error) {
+func addChildren(t *txn.Tx, j *job.Job, i uint32, doc *jsonList) (added bool, err error) {
 	if !t.Since(meta.VersionNestedSagas) {
 		return false, nil
 	}
 	ids := &jsonList{}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
 		t.Spend(txn.KeyCost)
-		if id := record.JobID(value); t.mayNeedCompensation(j, i, id) {
+		if id := record.JobID(value); mayNeedCompensation(t, j, i, id) {
 			ids.open()
 			ids.WriteString(`"` + id.String() + `"`)
 		}
@@ -54,12 +54,12 @@ func (t Tx) addChildren(j *job.Job, i uint32, doc *jsonList) (added bool, err er
 
 // mayNeedCompensation reports false if a cheap check shows that a child job needs no compensation.
 // It does not check the children of a list's items, which are too many to load in one entry.
-func (t Tx) mayNeedCompensation(j *job.Job, i uint32, id record.JobID) bool {
+func mayNeedCompensation(t *txn.Tx, j *job.Job, i uint32, id record.JobID) bool {
 	kind := j.Plan.Steps[i].Step.Kind
 	if kind == dag.StepJobs {
 		return true
 	}
-	child := t.child(j.ID, id)
+	child := child(t, j.ID, id)
 	switch {
 	case child == nil: // purged; only a dag.StepJob step says which graph its child had
 		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
@@ -68,12 +68,12 @@ func (t Tx) mayNeedCompensation(j *job.Job, i uint32, id record.JobID) bool {
 	case child.State == record.JobSuccess || !child.State.Ended():
 		return true
 	}
-	state := t.recordOf(child).State
+	state := recordOf(t, child).State
 	return state == job.CompensationRunning || state == job.CompensationStuck
 }
 
 // child loads a child job, unless it was purged or its id now belongs to another job.
-func (t Tx) child(parent, id record.JobID) *job.Job {
+func child(t *txn.Tx, parent, id record.JobID) *job.Job {
 	if c := t.Job(id); c != nil && bytes.Equal(c.Opts.Parent, parent[:]) {
 		return c
 	}
@@ -86,9 +86,9 @@ func keyPurgedChild(parent, child record.JobID) []byte {
 
 // rememberPurgedChild notes in the parent that a purged child job left nothing to compensate.
 // Without the note, the parent's compensation reports the child as missing.
-func (t Tx) rememberPurgedChild(child *job.Job, u *job.Compensation) {
+func rememberPurgedChild(t *txn.Tx, child *job.Job, u *job.Compensation) {
 	clean := u.State == 0 && child.State != record.JobSuccess || u.State == job.CompensationDone
-	if p := workflow.ParentOf(t.Core(), child); clean && p != nil {
+	if p := workflow.ParentOf(t, child); clean && p != nil {
 		key := record.KeyChild(record.TaskRef{Job: p.ID, Step: child.Opts.ParentStep, Shard: child.Opts.ParentItem})
 		if bytes.HasPrefix(t.Get(key), child.ID[:]) {
 			t.Set(keyPurgedChild(p.ID, child.ID), []byte{boolByte(child.State == record.JobSuccess && u.Reverted)})
@@ -136,7 +136,7 @@ func progressOf(r reader, step record.TaskRef) (p progress) {
 	return p
 }
 
-func (t Tx) setProgress(step record.TaskRef, p progress) {
+func setProgress(t *txn.Tx, step record.TaskRef, p progress) {
 	e := record.NewEncoder(48 + len(p.why))
 	e.Uint(p.started)
 	e.Uint(p.finished)
@@ -152,47 +152,49 @@ func (t Tx) setProgress(step record.TaskRef, p progress) {
 }
 
 // revertedChildren reports whether a finished step has compensated a child job that had succeeded.
-func (t Tx) revertedChildren(by *job.Job, i uint32) bool { return progressOf(t, by.Ref(i)).reverted }
+func revertedChildren(t *txn.Tx, by *job.Job, i uint32) bool {
+	return progressOf(t, by.Ref(i)).reverted
+}
 
 // StepWaits starts a step that compensates child jobs, or restarts it after a retry.
-func (t Tx) StepWaits(by *job.Job, i uint32) {
-	t.setProgress(by.Ref(i), progress{lostReported: progressOf(t, by.Ref(i)).lostReported})
-	t.setTimerSoon(by.Ref(i), timerChildren)
+func StepWaits(t *txn.Tx, by *job.Job, i uint32) {
+	setProgress(t, by.Ref(i), progress{lostReported: progressOf(t, by.Ref(i)).lostReported})
+	setTimerSoon(t, by.Ref(i), timerChildren)
 }
 
 // compensateChildren advances a step that compensates child jobs as far as it can. It waits only
 // for the first unfinished child, so that a step with many children is not woken by each of them.
-func (t Tx) compensateChildren(by *job.Job, i uint32) {
+func compensateChildren(t *txn.Tx, by *job.Job, i uint32) {
 	if int(i) >= len(by.Steps) || by.Plan.Steps[i].Step.Kind != dag.StepCompensate || by.Steps[i].State != record.TaskWaiting {
 		return
 	}
 	ref, p := by.Ref(i), progressOf(t, by.Ref(i))
 	for !t.Spent() {
 		if p.started-p.finished < maxParallelChildren {
-			if id, next, ok := t.childAt(by, i, p.startedAt); ok {
-				t.request(by, id)
+			if id, next, ok := childAt(t, by, i, p.startedAt); ok {
+				request(t, by, id)
 				p.started, p.startedAt = p.started+1, next
 				continue
 			}
 		}
-		id, next, ok := t.childAt(by, i, p.finishedAt)
+		id, next, ok := childAt(t, by, i, p.finishedAt)
 		if !ok {
-			t.finishChildren(by, i, p)
+			finishChildren(t, by, i, p)
 			return
 		}
-		if !t.collect(by, i, id, &p) {
-			t.setProgress(ref, p)
+		if !collect(t, by, i, id, &p) {
+			setProgress(t, ref, p)
 			return
 		}
 		p.finished, p.finishedAt = p.finished+1, next
 	}
-	t.setProgress(ref, p)
-	t.setTimerSoon(ref, timerChildren)
+	setProgress(t, ref, p)
+	setTimerSoon(t, ref, timerChildren)
 }
 
 // childAt reads a job ID from the step's input, which addChildren wrote.
-func (t Tx) childAt(by *job.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
-	item, next, ok, err := payload.ItemAt(t.Core(), by, i, at)
+func childAt(t *txn.Tx, by *job.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
+	item, next, ok, err := payload.ItemAt(t, by, i, at)
 	var text string
 	if err == nil && ok {
 		if err = json.Unmarshal(item, &text); err == nil {
@@ -207,27 +209,27 @@ func (t Tx) childAt(by *job.Job, i uint32, at dag.Cursor) (id record.JobID, next
 
 // request cancels a child job if it is running, and starts its compensation. A retry of the
 // parent's compensation job also retries the child's.
-func (t Tx) request(by *job.Job, id record.JobID) {
-	child := t.child(record.JobID(by.Opts.UndoOf), id)
+func request(t *txn.Tx, by *job.Job, id record.JobID) {
+	child := child(t, record.JobID(by.Opts.UndoOf), id)
 	if child == nil {
 		return
 	}
 	if !child.State.Ended() {
 		reason := "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"
-		manage.CancelJob(t.Core(), &fsmpb.CancelJob{Job: id[:], Reason: reason})
+		manage.CancelJob(t, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
-	if u := t.revert(child); u.State == job.CompensationStuck && by.Round > 0 && !u.By.IsZero() {
-		manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
+	if u := revert(t, child); u.State == job.CompensationStuck && by.Round > 0 && !u.By.IsZero() {
+		manage.RetryJob(t, &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
 	}
 }
 
 // revert starts the compensation of a child job that has succeeded, and returns the child's record.
-func (t Tx) revert(child *job.Job) *job.Compensation {
-	u := t.recordOf(child)
+func revert(t *txn.Tx, child *job.Job) *job.Compensation {
+	u := recordOf(t, child)
 	if child.State == record.JobSuccess && !u.Requested {
 		u.Requested = true
-		t.save(child, u)
-		t.advance(child, u)
+		save(t, child, u)
+		advance(t, child, u)
 	}
 	return u
 }
@@ -235,14 +237,14 @@ func (t Tx) revert(child *job.Job) *job.Compensation {
 // StepCleared compensates the child jobs that a retry is about to replace, if their parent was
 // compensated before VersionNestedSagas, when children were left out. Otherwise their effects would
 // remain in addition to those of their replacements.
-func (t Tx) StepCleared(j *job.Job, i uint32) {
-	if !j.Plan.Steps[i].Step.Compensable() || t.recordOf(j).Count > 0 {
+func StepCleared(t *txn.Tx, j *job.Job, i uint32) {
+	if !j.Plan.Steps[i].Step.Compensable() || recordOf(t, j).Count > 0 {
 		return
 	}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
 		t.Spend(txn.KeyCost)
-		if child := t.child(j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
-			t.revert(child)
+		if child := child(t, j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
+			revert(t, child)
 		}
 		return true
 	})
@@ -250,9 +252,9 @@ func (t Tx) StepCleared(j *job.Job, i uint32) {
 
 // collect adds the outcome of a child's compensation to p. If that is still running, collect
 // reports false and arranges for the step to be woken when it ends.
-func (t Tx) collect(by *job.Job, i uint32, id record.JobID, p *progress) (over bool) {
+func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (over bool) {
 	parent := record.JobID(by.Opts.UndoOf)
-	child := t.child(parent, id)
+	child := child(t, parent, id)
 	if child == nil {
 		if note := t.Get(keyPurgedChild(parent, id)); note != nil {
 			p.reverted = p.reverted || note[0] != 0
@@ -262,12 +264,12 @@ func (t Tx) collect(by *job.Job, i uint32, id record.JobID, p *progress) (over b
 		return true
 	}
 	if !child.State.Ended() { // it was retried after its parent was purged
-		t.request(by, id)
+		request(t, by, id)
 	}
-	switch u := t.recordOf(child); {
+	switch u := recordOf(t, child); {
 	case u.State == job.CompensationRunning:
 		u.Waiter, p.awaited = by.Ref(i), u.By
-		t.save(child, u)
+		save(t, child, u)
 		return false
 	case u.State != job.CompensationStuck:
 		p.reverted = p.reverted || child.State == record.JobSuccess && u.Reverted
@@ -296,16 +298,16 @@ func (p *progress) addLost(why string) {
 }
 
 // finishChildren ends the step when the outcomes of all its child jobs are known.
-func (t Tx) finishChildren(by *job.Job, i uint32, p progress) {
+func finishChildren(t *txn.Tx, by *job.Job, i uint32, p progress) {
 	p.lostReported = p.lostReported || p.lost > 0 && p.stuck == 0
-	t.setProgress(by.Ref(i), p)
+	setProgress(t, by.Ref(i), p)
 	failed := p.stuck + p.lost
 	if failed == 0 {
-		workflow.CompleteWait(t.Core(), by, i, []byte("null"))
+		workflow.CompleteWait(t, by, i, []byte("null"))
 		return
 	}
 	if failed > 1 {
 		p.why = fmt.Sprintf("%d child jobs were not compensated; the first: %s", failed, p.why)
 	}
-	workflow.FailWait(t.Core(), by, i, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: p.why})
+	workflow.FailWait(t, by, i, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: p.why})
 }

@@ -18,7 +18,7 @@ import (
 
 // addFunction adds the steps that compensate function i after the steps in last, and returns the
 // new end of the chain.
-func (t Tx) addFunction(j *job.Job, i uint32, b *dag.Builder, doc *jsonList, last []string) ([]string, error) {
+func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList, last []string) ([]string, error) {
 	ref := j.Ref(i)
 	h := job.ReadJournal(t, ref)
 	left := h.Undoable + uint64(len(h.Running))
@@ -28,7 +28,7 @@ func (t Tx) addFunction(j *job.Job, i uint32, b *dag.Builder, doc *jsonList, las
 		if e.Undoable || h.Runs(n) {
 			left--
 		}
-		if !e.Undoable && !h.Runs(n) || e.Kind == job.EntryCall && !t.callNeedsCompensation(j, i, n, e) {
+		if !e.Undoable && !h.Runs(n) || e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)
@@ -37,7 +37,7 @@ func (t Tx) addFunction(j *job.Job, i uint32, b *dag.Builder, doc *jsonList, las
 			doc.WriteString(`["` + e.Child.String() + `"]`)
 			queue := j.Plan.Steps[i].Step.Options.Queue
 			b.Compensate(name, dag.Step{Task: name, Input: doc.last(), After: last, Options: dag.Options{Queue: queue}})
-		} else if err := t.addRegistered(j, e, name, b, doc, last); err != nil {
+		} else if err := addRegistered(t, j, e, name, b, doc, last); err != nil {
 			return nil, err
 		}
 		last = []string{name}
@@ -46,10 +46,10 @@ func (t Tx) addFunction(j *job.Job, i uint32, b *dag.Builder, doc *jsonList, las
 }
 
 // callNeedsCompensation reports false if the child job of call n certainly needs none.
-func (t Tx) callNeedsCompensation(j *job.Job, i uint32, n uint64, e *job.Entry) bool {
+func callNeedsCompensation(t *txn.Tx, j *job.Job, i uint32, n uint64, e *job.Entry) bool {
 	at := j.Ref(i)
 	at.Shard = n
-	switch child := workflow.Child(t.Core(), at); {
+	switch child := workflow.Child(t, at); {
 	case child == nil:
 		return e.Finished() && e.Err == nil // collect reports whether it was purged too early
 	case !child.Plan.Graph.Compensable():
@@ -63,7 +63,9 @@ func (t Tx) callNeedsCompensation(j *job.Job, i uint32, n uint64, e *job.Entry) 
 }
 
 // addRegistered adds the task of a compensation entry.
-func (t Tx) addRegistered(j *job.Job, e *job.Entry, name string, b *dag.Builder, doc *jsonList, after []string) error {
+func addRegistered(
+	t *txn.Tx, j *job.Job, e *job.Entry, name string, b *dag.Builder, doc *jsonList, after []string,
+) error {
 	if uint64(doc.Len())+e.Value.Size()+2 > job.MaxBlob {
 		return errTooLarge
 	}

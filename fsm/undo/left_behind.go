@@ -2,6 +2,7 @@ package undo
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -12,9 +13,9 @@ import (
 // race. The step keeps its result, and its successful items are still compensated if the job fails.
 
 // leftBehind returns the scope of those tasks, and whether there are any.
-func (t Tx) leftBehind(j *job.Job) (s scope, found bool) {
+func leftBehind(t *txn.Tx, j *job.Job) (s scope, found bool) {
 	for _, i := range j.Plan.UndoUncertain {
-		if !uncertain.LeftBehind(t.Core(), j, i) {
+		if !uncertain.LeftBehind(t, j, i) {
 			continue
 		}
 		if !found {
@@ -29,7 +30,7 @@ func (t Tx) leftBehind(j *job.Job) (s scope, found bool) {
 // keepsResult reports whether a step still has a result, or successful items, once its uncertain
 // tasks are compensated. Any other step counts as compensated, because a retry that resumed it would
 // use a key that its compensation has voided.
-func (t Tx) keepsResult(j *job.Job, i uint32) bool {
+func keepsResult(t *txn.Tx, j *job.Job, i uint32) bool {
 	if j.Steps[i].State == record.TaskSuccess {
 		return true
 	}
@@ -39,7 +40,7 @@ func (t Tx) keepsResult(j *job.Job, i uint32) bool {
 
 // reportUncompensated tells the ancestors of an ended job, and the list of problems, what it has
 // left uncompensated.
-func (t Tx) reportUncompensated(j *job.Job, first bool) {
-	uncertain.JobSettled(t.Core(), j, workflow.AttachedAncestors(t.Core(), j), first)
-	uncertain.Index(t.Core(), j)
+func reportUncompensated(t *txn.Tx, j *job.Job, first bool) {
+	uncertain.JobSettled(t, j, workflow.AttachedAncestors(t, j), first)
+	uncertain.Index(t, j)
 }

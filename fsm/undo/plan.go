@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -31,7 +32,7 @@ func (s scope) covers(step int) bool { return s.steps == nil || s.steps[step] }
 //
 // The graph is a chain in the reverse order of the job's steps, followed by the job's finally
 // steps. Each step has the name of the original step.
-func (t Tx) plan(j *job.Job, of scope) (graph *dag.Graph, input []byte, err error) {
+func plan(t *txn.Tx, j *job.Job, of scope) (graph *dag.Graph, input []byte, err error) {
 	b := dag.NewBuilder(refusal.Truncate(j.Plan.Graph.Name, dag.MaxName-len(job.CompensationSuffix)) + job.CompensationSuffix)
 	doc := &jsonList{}
 	last := []string(nil)
@@ -41,17 +42,17 @@ func (t Tx) plan(j *job.Job, of scope) (graph *dag.Graph, input []byte, err erro
 			continue
 		}
 		if s.Function() {
-			last, err = t.addFunction(j, uint32(i), b, doc, last)
+			last, err = addFunction(t, j, uint32(i), b, doc, last)
 			continue
 		}
 		added := false
 		switch {
 		case s.Child():
-			added, err = t.addChildren(j, uint32(i), doc)
+			added, err = addChildren(t, j, uint32(i), doc)
 		case s.Kind == dag.StepMap:
-			added, err = t.addItems(j, uint32(i), of, doc)
+			added, err = addItems(t, j, uint32(i), of, doc)
 		default:
-			added, err = t.addTask(j, uint32(i), doc)
+			added, err = addTask(t, j, uint32(i), doc)
 		}
 		if added {
 			addCompensation(b, s, doc.last(), last)
@@ -59,7 +60,7 @@ func (t Tx) plan(j *job.Job, of scope) (graph *dag.Graph, input []byte, err erro
 		}
 	}
 	if err == nil && !of.partial() {
-		err = t.addFinally(j, b, doc, last)
+		err = addFinally(t, j, b, doc, last)
 	}
 	if err != nil || doc.n == 0 {
 		return nil, nil, err
@@ -85,16 +86,16 @@ func addCompensation(b *dag.Builder, s *dag.Step, input dag.Expr, after []string
 }
 
 // addFinally adds the finally steps that the job did not get to run.
-func (t Tx) addFinally(j *job.Job, b *dag.Builder, doc *jsonList, after []string) error {
+func addFinally(t *txn.Tx, j *job.Job, b *dag.Builder, doc *jsonList, after []string) error {
 	steps := j.Plan.Graph.FinallySteps()
-	if len(steps) == 0 || j.State == record.JobSuccess || !workflow.HasBegunOrFailed(t.Core(), j) {
+	if len(steps) == 0 || j.State == record.JobSuccess || !workflow.HasBegunOrFailed(t, j) {
 		return nil
 	}
 	for _, i := range steps {
-		if !workflow.FinallyDue(t.Core(), j, uint32(i)) {
+		if !workflow.FinallyDue(t, j, uint32(i)) {
 			continue
 		}
-		in, err := payload.InputDoc(t.Core(), j, uint32(i), job.MaxBlob)
+		in, err := payload.InputDoc(t, j, uint32(i), job.MaxBlob)
 		if errors.Is(err, io.ErrShortBuffer) || doc.Len()+len(in)+2 > job.MaxBlob {
 			return errTooLarge
 		}
@@ -149,13 +150,13 @@ func (d *jsonList) writeTask(in, out []byte, key string) error {
 
 // addTask appends the compensation input of a plain step to doc, if the step may have had an
 // effect.
-func (t Tx) addTask(j *job.Job, i uint32, doc *jsonList) (began bool, err error) {
+func addTask(t *txn.Tx, j *job.Job, i uint32, doc *jsonList) (began bool, err error) {
 	ref := j.Ref(i)
-	effect, known := workflow.HadEffect(t.Core(), j, ref)
+	effect, known := workflow.HadEffect(t, j, ref)
 	if !effect {
 		return false, nil
 	}
-	in, err := payload.InputDoc(t.Core(), j, i, job.MaxBlob)
+	in, err := payload.InputDoc(t, j, i, job.MaxBlob)
 	if errors.Is(err, io.ErrShortBuffer) {
 		err = errTooLarge
 	}
@@ -163,13 +164,13 @@ func (t Tx) addTask(j *job.Job, i uint32, doc *jsonList) (began bool, err error)
 		return true, err
 	}
 	doc.open()
-	return true, t.write(j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
+	return true, write(t, j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
 }
 
-func (t Tx) write(j *job.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
+func write(t *txn.Tx, j *job.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
 	var out []byte
 	if known {
-		if out, err = payload.ResultDoc(t.Core(), j, ref); err != nil {
+		if out, err = payload.ResultDoc(t, j, ref); err != nil {
 			return err
 		}
 	}
@@ -177,13 +178,13 @@ func (t Tx) write(j *job.Job, ref record.TaskRef, undone uint32, in []byte, know
 }
 
 // addItems appends to doc the compensation inputs of the map items that may have had an effect.
-func (t Tx) addItems(j *job.Job, i uint32, of scope, doc *jsonList) (began bool, err error) {
+func addItems(t *txn.Tx, j *job.Job, i uint32, of scope, doc *jsonList) (began bool, err error) {
 	list, undone := &jsonList{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
-	broken := workflow.EachStartedItem(t.Core(), j, i, func(ref record.TaskRef, item []byte) bool {
-		effect, known := workflow.HadEffect(t.Core(), j, ref)
+	broken := workflow.EachStartedItem(t, j, i, func(ref record.TaskRef, item []byte) bool {
+		effect, known := workflow.HadEffect(t, j, ref)
 		if effect && !(known && of.uncertainOnly) {
 			list.open()
-			err = t.write(j, ref, undone, item, known, list)
+			err = write(t, j, ref, undone, item, known, list)
 		}
 		return err == nil
 	})

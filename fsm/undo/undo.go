@@ -3,7 +3,7 @@
 // reverse order. The losing branches of a race are compensated in the same way while the job
 // continues.
 //
-// Tx.JobEnded is the usual entry point. plan.go builds the compensation job, and children.go
+// JobEnded is the usual entry point. plan.go builds the compensation job, and children.go
 // extends it to child jobs. A job.Compensation tracks the state of each compensated job.
 //
 // A job has at most one compensation job at a time. That job does not start while a worker still
@@ -19,17 +19,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // Checker adds the invariants of compensation to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
@@ -57,23 +52,23 @@ const (
 )
 
 // Fire handles a DutyUndo timer. The job may have ended, or its id may have been reused.
-func (t Tx) Fire(ref record.TaskRef) {
+func Fire(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	switch {
 	case j == nil || j.State.Ended():
 	case ref.Shard == timerStart:
 		if len(j.Opts.UndoOf) > 0 || !t.Since(meta.VersionNestedSagas) {
-			workflow.Start(t.Core(), j)
+			workflow.Start(t, j)
 		}
 	case ref.Shard == timerChildren:
-		t.compensateChildren(j, ref.Step)
+		compensateChildren(t, j, ref.Step)
 	case j.Plan.Graph.Compensable():
-		t.advance(j, t.recordOf(j))
+		advance(t, j, recordOf(t, j))
 	}
 }
 
 // setTimerSoon sets a timer for the next entry.
-func (t Tx) setTimerSoon(ref record.TaskRef, timer uint64) {
+func setTimerSoon(t *txn.Tx, ref record.TaskRef, timer uint64) {
 	ref.Shard = timer
 	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyUndo, ref)) == nil {
 		t.SetTimer(due, record.DutyUndo, ref)
@@ -81,7 +76,7 @@ func (t Tx) setTimerSoon(ref record.TaskRef, timer uint64) {
 }
 
 // recordOf returns the compensation record of a job, or an empty one.
-func (t Tx) recordOf(j *job.Job) *job.Compensation {
+func recordOf(t *txn.Tx, j *job.Job) *job.Compensation {
 	if u := job.ReadCompensation(t, j.ID); u != nil {
 		return u
 	}
@@ -90,7 +85,7 @@ func (t Tx) recordOf(j *job.Job) *job.Compensation {
 
 // save stores a job's compensation record. If the compensation finished before VersionNestedSagas,
 // the record keeps its old format (Marked is false) until a retry of the job converts it.
-func (t Tx) save(j *job.Job, u *job.Compensation) {
+func save(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	u.Marked = u.Marked || t.Since(meta.VersionNestedSagas) && u.State != job.CompensationDone
 	t.SetUndoing(j.ID, u)
 	t.MarkChanged(j)
@@ -98,84 +93,84 @@ func (t Tx) save(j *job.Job, u *job.Compensation) {
 
 // JobEnded starts the compensation of a job that has failed or was canceled, and records the
 // outcome of a compensation job.
-func (t Tx) JobEnded(j *job.Job) {
+func JobEnded(t *txn.Tx, j *job.Job) {
 	if len(j.Opts.UndoOf) > 0 {
-		t.compensationEnded(j)
+		compensationEnded(t, j)
 		return
 	}
 	if !j.Plan.Graph.Compensable() {
 		return
 	}
 	if j.State != record.JobSuccess {
-		t.compensateEnded(j)
+		compensateEnded(t, j)
 	}
-	t.reportUncompensated(j, j.Round == 0)
+	reportUncompensated(t, j, j.Round == 0)
 }
 
 // compensateEnded starts the compensation of a whole job.
-func (t Tx) compensateEnded(j *job.Job) {
-	u := t.recordOf(j)
+func compensateEnded(t *txn.Tx, j *job.Job) {
+	u := recordOf(t, j)
 	if !t.Since(meta.VersionNestedSagas) {
-		t.start(j, u, scope{})
+		start(t, j, u, scope{})
 		return
 	}
-	t.advance(j, u)
+	advance(t, j, u)
 	if u.State == job.CompensationRunning {
 		u.Unsettled = true
-		t.save(j, u)
+		save(t, j, u)
 	}
 }
 
 // RaceDecided schedules the compensation of a race's losing branches, or of the uncertain tasks that
 // a job has left behind, while the job continues.
-func (t Tx) RaceDecided(j *job.Job) {
+func RaceDecided(t *txn.Tx, j *job.Job) {
 	if t.Since(meta.VersionNestedSagas) {
-		t.setTimerSoon(record.TaskRef{Job: j.ID}, timerLosers)
+		setTimerSoon(t, record.TaskRef{Job: j.ID}, timerLosers)
 	}
 }
 
 // LosersPending reports whether a job whose regular steps are done must wait for the compensation
 // of race losers or uncertain tasks. This wait ensures that a successful job leaves none of their
 // effects behind, unless its compensation is STUCK.
-func (t Tx) LosersPending(j *job.Job) bool {
+func LosersPending(t *txn.Tx, j *job.Job) bool {
 	if !t.Since(meta.VersionNestedSagas) {
 		return false
 	}
-	u := t.recordOf(j)
-	t.advance(j, u)
+	u := recordOf(t, j)
+	advance(t, j, u)
 	return u.State == job.CompensationRunning
 }
 
 // advance starts the next compensation job of j, if one is needed and none is running or stuck.
-func (t Tx) advance(j *job.Job, u *job.Compensation) {
+func advance(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	switch {
 	case u.State != 0:
 	case u.DueForWhole(j):
-		t.start(j, u, scope{})
+		start(t, j, u, scope{})
 	default:
-		t.startPartial(j, u)
+		startPartial(t, j, u)
 	}
 }
 
 // startPartial compensates the losers of races, or else the uncertain tasks that the job has
 // continued without.
-func (t Tx) startPartial(j *job.Job, u *job.Compensation) {
+func startPartial(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	if j.Plan.Graph.Races() {
-		if lost := workflow.TakeLosers(t.Core(), j); lost != nil {
-			t.start(j, u, scope{steps: lost})
+		if lost := workflow.TakeLosers(t, j); lost != nil {
+			start(t, j, u, scope{steps: lost})
 		}
 	}
 	if u.State != 0 {
 		return
 	}
-	if s, found := t.leftBehind(j); found {
-		t.start(j, u, s)
+	if s, found := leftBehind(t, j); found {
+		start(t, j, u, s)
 	}
 }
 
 // start creates the compensation job of j.
-func (t Tx) start(j *job.Job, u *job.Compensation, s scope) {
-	graph, input, err := t.plan(j, s)
+func start(t *txn.Tx, j *job.Job, u *job.Compensation, s scope) {
+	graph, input, err := plan(t, j, s)
 	if err == nil && graph == nil {
 		return // nothing has had an effect
 	}
@@ -189,24 +184,24 @@ func (t Tx) start(j *job.Job, u *job.Compensation, s scope) {
 	u.Partial = s.partial()
 	u.UncertainOnly = s.uncertainOnly
 	var stable bool
-	if u.By, stable = submit.StableIDIn(t.Core(), j, "undo", uint64(u.Count)); !stable {
+	if u.By, stable = submit.StableIDIn(t, j, "undo", uint64(u.Count)); !stable {
 		u.By = job.DerivedID(t.Wall, cause...)
 	}
 	if err == nil {
-		err = submit.SubmitDerived(t.Core(), j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
+		err = submit.SubmitDerived(t, j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
 	}
 	if err != nil {
 		u.State = job.CompensationStuck
 		u.By = record.JobID{}
 		u.Why = refusal.Truncate(err.Error(), 1024)
 	}
-	t.save(j, u)
+	save(t, j, u)
 }
 
 // JobDue delays a compensation job while a worker still runs a task of the original job, and
 // reports whether it did.
-func (t Tx) JobDue(j *job.Job) (held bool) {
-	if !t.JobHeld(j) {
+func JobDue(t *txn.Tx, j *job.Job) (held bool) {
+	if !JobHeld(t, j) {
 		return false
 	}
 	t.SetTimer(t.Now+pollMS, record.DutyUndo, record.TaskRef{Job: j.ID, Shard: timerStart})
@@ -214,17 +209,17 @@ func (t Tx) JobDue(j *job.Job) (held bool) {
 }
 
 // JobHeld reports whether a compensation job has to wait for workers.
-func (t Tx) JobHeld(j *job.Job) bool {
+func JobHeld(t *txn.Tx, j *job.Job) bool {
 	of := record.JobID(j.Opts.UndoOf)
 	if !t.Since(meta.VersionNestedSagas) {
-		return workflow.HasLeases(t.Core(), of)
+		return workflow.HasLeases(t, of)
 	}
-	return workflow.HasRevokedAttempts(t.Core(), of) || t.cancelingChildren(of)
+	return workflow.HasRevokedAttempts(t, of) || cancelingChildren(t, of)
 }
 
 // cancelingChildren reports whether the child jobs of a job's items are about to be canceled, which
 // happens in a later entry than the end of their step.
-func (t Tx) cancelingChildren(id record.JobID) bool {
+func cancelingChildren(t *txn.Tx, id record.JobID) bool {
 	j := t.Job(id)
 	for i := 0; j != nil && j.Plan.Graph.Parental() && i < len(j.Steps); i++ {
 		if j.Plan.Steps[i].Step.Kind == dag.StepJobs && j.Steps[i].State.Ended() &&
@@ -236,7 +231,7 @@ func (t Tx) cancelingChildren(id record.JobID) bool {
 }
 
 // compensationEnded records how a compensation job has ended.
-func (t Tx) compensationEnded(by *job.Job) {
+func compensationEnded(t *txn.Tx, by *job.Job) {
 	j := t.Job(record.JobID(by.Opts.UndoOf))
 	if j == nil {
 		return // it was purged meanwhile
@@ -247,38 +242,38 @@ func (t Tx) compensationEnded(by *job.Job) {
 	}
 	u.Marked = t.Since(meta.VersionNestedSagas)
 	if by.State == record.JobSuccess {
-		t.markCompensated(j, u, by)
+		markCompensated(t, j, u, by)
 	} else {
 		u.State, u.Why = job.CompensationStuck, "job "+by.ID.String()+" ended as "+by.State.String()
 	}
-	t.save(j, u)
+	save(t, j, u)
 	if !u.Marked {
 		return
 	}
-	t.advance(j, u)
+	advance(t, j, u)
 	if j.State.Ended() {
-		t.reportUncompensated(j, false)
+		reportUncompensated(t, j, false)
 	}
 	if u.State != job.CompensationRunning {
-		t.release(j, u)
+		release(t, j, u)
 	}
 }
 
 // markCompensated marks the steps of j that a successful compensation job has covered.
-func (t Tx) markCompensated(j *job.Job, u *job.Compensation, by *job.Job) {
+func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 	for i := range by.Plan.Steps {
 		step := by.Plan.Steps[i].Step
 		n, ok := compensatedStep(j, step.Name)
-		if !ok || step.Kind == dag.StepCompensate && !t.revertedChildren(by, uint32(i)) {
+		if !ok || step.Kind == dag.StepCompensate && !revertedChildren(t, by, uint32(i)) {
 			continue
 		}
 		if !j.Steps[n].Compensated() { // a function has many steps in by
-			uncertain.Compensated(t.Core(), j, uint32(n))
+			uncertain.Compensated(t, j, uint32(n))
 		}
-		if u.UncertainOnly && t.keepsResult(j, uint32(n)) {
+		if u.UncertainOnly && keepsResult(t, j, uint32(n)) {
 			continue
 		}
-		workflow.MarkCompensated(t.Core(), j, u, uint32(n))
+		workflow.MarkCompensated(t, j, u, uint32(n))
 		u.Reverted = u.Reverted || u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
 	}
 	u.State = job.CompensationDone
@@ -290,31 +285,31 @@ func (t Tx) markCompensated(j *job.Job, u *job.Compensation, by *job.Job) {
 }
 
 // release wakes whatever waits for the compensation of a job.
-func (t Tx) release(j *job.Job, u *job.Compensation) {
+func release(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	if !u.Waiter.Job.IsZero() {
-		t.setTimerSoon(u.Waiter, timerChildren)
+		setTimerSoon(t, u.Waiter, timerChildren)
 	}
 	unsettled := u.Unsettled
 	u.Waiter, u.Unsettled = record.TaskRef{}, false
-	t.save(j, u)
+	save(t, j, u)
 	switch {
 	case unsettled:
-		workflow.NotifySettled(t.Core(), j)
+		workflow.NotifySettled(t, j)
 	case !j.State.Ended():
 		t.DeferToNextEntry(j)
 	}
 }
 
 // JobPurged wakes whatever waits for the compensation of a job that is about to be purged.
-func (t Tx) JobPurged(j *job.Job) {
+func JobPurged(t *txn.Tx, j *job.Job) {
 	if !j.Plan.Graph.Compensable() || !t.Since(meta.VersionNestedSagas) {
 		return
 	}
-	u := t.recordOf(j)
+	u := recordOf(t, j)
 	if u.State == job.CompensationRunning {
-		t.release(j, u)
+		release(t, j, u)
 	}
-	t.rememberPurgedChild(j, u)
+	rememberPurgedChild(t, j, u)
 }
 
 // MayRunAgain rejects the retry of a job whose compensation has not finished.
@@ -328,10 +323,10 @@ func MayRunAgain(r job.Reader, j *job.Job) *refusal.Refusal {
 // MayReopen is MayRunAgain within the transaction.
 //
 // Deprecated: Use the function MayRunAgain.
-func (t Tx) MayReopen(j *job.Job) *refusal.Refusal { return MayRunAgain(t, j) }
+func MayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal { return MayRunAgain(t, j) }
 
 // JobReopened updates the compensation record when a job or its compensation job is retried.
-func (t Tx) JobReopened(j *job.Job) {
+func JobReopened(t *txn.Tx, j *job.Job) {
 	id, state := j.ID, job.CompensationState(0)
 	if len(j.Opts.UndoOf) > 0 {
 		id, state = record.JobID(j.Opts.UndoOf), job.CompensationRunning

@@ -17,8 +17,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Check validates the unique-key options of a submission.
-func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
+// CheckOptions validates the unique-key options of a submission.
+func CheckOptions(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	u := o.Unique
 	if !t.Since(meta.VersionKeyOrder) {
 		return check(u, c, fsmpb.Unique_REJECT)
@@ -35,16 +35,9 @@ func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	case u.SharedScope != "" && !queues(u) && u.OnConflict != fsmpb.Unique_REJECT:
 		return refusal.New(refusal.CodeInvalid, "a shared scope needs the conflict policy wait or reject")
 	case len(o.Parent) > 0:
-		return t.checkChild(c, o)
+		return checkChild(t, c, o)
 	}
 	return nil
-}
-
-// Check is Tx.Check for the options that all cluster versions have.
-//
-// Deprecated: This is internal to the state machine, and has no replacement.
-func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *refusal.Refusal {
-	return check(u, c, fsmpb.Unique_REJECT)
 }
 
 // check validates a key. The argument newest is the last conflict policy that the cluster knows.
@@ -72,35 +65,38 @@ func check(u *fsmpb.Unique, c *fsmpb.SubmitJob, newest fsmpb.Unique_Conflict) *r
 	return nil
 }
 
+// Superseder is told of a job that is about to be canceled in favor of a later submission.
+type Superseder func(t *txn.Tx, old *job.Job, by record.JobID)
+
 // Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
 // is created. It must be the last admission check, because it may cancel the key's holder.
-func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (txn.Answer, bool) {
+func Admit(t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, supersede Superseder) (txn.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
 	g, err := t.Graph(graph, c.Graph)
 	record.Must(err) // it was decoded before
-	h, k := t.findKey(c.Namespace, g.Name, u)
-	if holder, ok := t.mergedEarlier(h, u, id); ok {
-		return submit.AnswerExisting(t.Core(), holder), true
+	h, k := findKey(t, c.Namespace, g.Name, u)
+	if holder, ok := mergedEarlier(t, h, u, id); ok {
+		return submit.AnswerExisting(t, holder), true
 	}
 	if k == nil {
 		return txn.Answer{}, false
 	}
 	switch u.Mode {
 	case fsmpb.Unique_DEBOUNCE:
-		return t.debounce(id, c, u, h, k)
+		return debounce(t, id, c, u, h, k, supersede)
 	case fsmpb.Unique_KEEP_LATEST:
 		if !k.started && !k.draining && !t.Job(k.Holder).State.Ended() {
-			t.replace(k.Holder, id)
+			replace(t, k.Holder, id, supersede)
 		} else if !k.Next.IsZero() {
-			t.replace(k.Next, id)
+			replace(t, k.Next, id, supersede)
 		}
 		return txn.Answer{}, false
 	}
-	if t.holderIDReused(h, k) {
+	if holderIDReused(t, h, k) {
 		return txn.Reject(refusal.CodeExists,
 			"the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
-	if t.heldForAnother(k, u) {
+	if heldForAnother(t, k, u) {
 		return txn.Reject(refusal.CodeExists,
 			"job %s holds the unique key %q as a compensation or child of another job: use the conflict policy wait", k.Holder, u.Key), true
 	}
@@ -117,25 +113,25 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (txn.Ans
 				"%d jobs are waiting for the unique key %q, so its holder cannot be replaced: use the conflict policy wait", k.queue.count, u.Key), true
 		}
 		if !k.Next.IsZero() {
-			t.replace(k.Next, id)
+			replace(t, k.Next, id, supersede)
 		}
 		if k.draining {
 			return txn.Answer{}, false
 		}
-		t.replace(k.Holder, id)
+		replace(t, k.Holder, id, supersede)
 		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
-			if _, k := t.findKey(c.Namespace, g.Name, u); k != nil && !k.draining {
-				t.replace(k.Holder, id)
+			if _, k := findKey(t, c.Namespace, g.Name, u); k != nil && !k.draining {
+				replace(t, k.Holder, id, supersede)
 			}
 		}
 		return txn.Answer{}, false
 	}
-	return t.deduplicated(c, graph, k.Holder), true
+	return deduplicated(t, c, graph, k.Holder), true
 }
 
 // heldForAnother reports whether a submission would get a compensation job as its own, or would
 // cancel a job that another one depends on.
-func (t Tx) heldForAnother(k *uniqueKey, u *fsmpb.Unique) bool {
+func heldForAnother(t *txn.Tx, k *uniqueKey, u *fsmpb.Unique) bool {
 	replaces := u.OnConflict == fsmpb.Unique_REPLACE && !k.draining
 	if !t.Since(meta.VersionKeyOrder) || !replaces && u.OnConflict != fsmpb.Unique_EXISTING {
 		return false
@@ -145,23 +141,23 @@ func (t Tx) heldForAnother(k *uniqueKey, u *fsmpb.Unique) bool {
 }
 
 // deduplicated answers a submission with the existing job that has the given ID.
-func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) txn.Answer {
+func deduplicated(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) txn.Answer {
 	t.Counters().Deduplicated++
-	submit.RememberKey(t.Core(), c, graph, id)
-	return submit.AnswerExisting(t.Core(), id)
+	submit.RememberKey(t, c, graph, id)
+	return submit.AnswerExisting(t, id)
 }
 
 // replace cancels a job in favor of a later one.
-func (t Tx) replace(old, by record.JobID) {
+func replace(t *txn.Tx, old, by record.JobID, supersede Superseder) {
 	j, reason := t.Job(old), "replaced by job "+by.String()
 	if !j.State.Ended() || !t.Since(meta.VersionSettled) { // an ended holder's family is still at work
-		t.Superseding(j, by)
+		supersede(t, j, by)
 		t.Counters().Replaced++
 		j.Reason = reason
-		workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
-		workflow.End(t.Core(), j, record.JobCanceled)
+		workflow.CancelUnfinished(t, j, "JOB_CANCELED")
+		workflow.End(t, j, record.JobCanceled)
 	}
-	manage.CancelRetriedChildren(t.Core(), j, reason)
+	manage.CancelRetriedChildren(t, j, reason)
 }
 
 // Fields of JobOptions that are ignored when submissions are compared.
@@ -176,14 +172,14 @@ const (
 // A duplicate creates no job, so it is exempt from quotas (OfCluster). A submission that replaces
 // an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
 // (OfMessage), which still limits the bytes that replaced jobs leave behind.
-func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Origin {
+func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Origin {
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
-	_, k := t.findKey(c.Namespace, g.Name, u)
+	_, k := findKey(t, c.Namespace, g.Name, u)
 	switch {
 	case k == nil || from == txn.FromCluster || queues(u):
 		return from
-	case u.Mode == fsmpb.Unique_DEBOUNCE && !t.sameSubmission(t.Job(k.Holder), c):
+	case u.Mode == fsmpb.Unique_DEBOUNCE && !sameSubmission(t, t.Job(k.Holder), c):
 		return txn.FromWebhook
 	case u.Mode == fsmpb.Unique_DEBOUNCE || u.Mode != fsmpb.Unique_KEEP_LATEST && u.OnConflict != fsmpb.Unique_REPLACE:
 		return txn.FromCluster
@@ -198,7 +194,7 @@ func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Ori
 
 // sameSubmission reports whether a submission differs from a job only in its input and headers.
 // Headers are ignored because tracing gives every submission different ones.
-func (t Tx) sameSubmission(j *job.Job, c *fsmpb.SubmitJob) bool {
+func sameSubmission(t *txn.Tx, j *job.Job, c *fsmpb.SubmitJob) bool {
 	if j.Graph != t.M.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
 		return false
 	}

@@ -17,18 +17,18 @@ import (
 // moves the job to the key of the new input.
 //
 // Additional refusals: EXISTS (another job holds the new key), CONFLICT (the key cannot be moved).
-func (t Tx) ChangeInput(c *fsmpb.ChangeInput) txn.Answer {
+func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil || j.State.Ended() || c.Step != "" || !j.Opts.Unique.GetDerived() || !t.Since(meta.VersionQueueRules) {
-		return manage.ChangeInput(t.Core(), c)
+		return manage.ChangeInput(t, c)
 	}
-	from, u := t.hashOf(j), proto.CloneOf(j.Opts.Unique)
-	k := t.key(from)
+	from, u := hashOf(j), proto.CloneOf(j.Opts.Unique)
+	k := readKey(t, from)
 	old := j.InputOf(t, j.ID)
 	input := c.Input.GetInline()
-	waits := t.JobHeld(j)
+	waits := JobHeld(t, j)
 	if k == nil || k.Holder != j.ID && !waits {
-		return manage.ChangeInput(t.Core(), c) // the job has already released the key
+		return manage.ChangeInput(t, c) // the job has already released the key
 	}
 	readable := c.Input.GetBlob() == nil && derivedFrom(u, old)
 	if !readable || waits {
@@ -36,14 +36,14 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) txn.Answer {
 			"or change while the job waits for it: cancel the job and submit the new input", j.ID)
 	}
 	u.Key, u.ByValue = inputkey.OfBytes(input), inputkey.OfValue(input)
-	to, taken := t.findKey(j.Namespace, j.Plan.Graph.Name, u)
+	to, taken := findKey(t, j.Namespace, j.Plan.Graph.Name, u)
 	if taken != nil && to != from {
 		return txn.Reject(refusal.CodeExists,
 			"job %s holds the unique key of the new input: wait for it to finish, or cancel one of the two",
 			taken.Holder)
 	}
-	a := manage.ChangeInput(t.Core(), c)
-	k = t.key(from)
+	a := manage.ChangeInput(t, c)
+	k = readKey(t, from)
 	if a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
 		return a
 	}
@@ -55,8 +55,8 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) txn.Answer {
 	if moved.until != 0 {
 		t.SetTimer(moved.until, record.DutyUnique, record.TaskRef{Job: record.JobID(to)})
 	}
-	t.setKey(to, &moved)
-	t.release(from, k)
+	setKey(t, to, &moved)
+	release(t, from, k)
 	return a
 }
 
@@ -72,7 +72,7 @@ func derivedFrom(u *fsmpb.Unique, input job.Value) bool {
 // RetryJob wraps the handler retry. If a job gets a new input and its unique key was derived from
 // the old one, the retry takes the key of the new input. So it cannot run beside a job that someone
 // has submitted with the same correction.
-func (t Tx) RetryJob(c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer {
+func RetryJob(t *txn.Tx, c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer {
 	if len(c.Input) == 0 || c.From != nil || !t.Since(meta.VersionRetryInput) {
 		return retry()
 	}
@@ -80,7 +80,7 @@ func (t Tx) RetryJob(c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer {
 	if j == nil || j.Active(t) || !j.Opts.Unique.GetDerived() || !derivedFrom(j.Opts.Unique, j.InputOf(t, j.ID)) {
 		return retry()
 	}
-	if k := t.key(t.hashOf(j)); k != nil && k.Holder == j.ID { // as a throttle key is, for its period
+	if k := readKey(t, hashOf(j)); k != nil && k.Holder == j.ID { // as a throttle key is, for its period
 		return retry()
 	}
 	u := proto.CloneOf(j.Opts.Unique)

@@ -27,7 +27,7 @@ func keyCountedBy(id record.JobID) []byte {
 
 // CompensationRuns counts a new or retried compensation job under the keys of the ancestors of the
 // job that it compensates.
-func (t Tx) CompensationRuns(j *job.Job) {
+func CompensationRuns(t *txn.Tx, j *job.Job) {
 	if len(j.Opts.TopKey) == 0 || !t.Since(meta.VersionKeyOrder) {
 		return
 	}
@@ -36,11 +36,11 @@ func (t Tx) CompensationRuns(j *job.Job) {
 		return
 	}
 	var hashes []byte
-	for x := manage.Above(t.Tx, of); x != nil; x = manage.Above(t.Tx, x) {
+	for x := manage.Above(t, of); x != nil; x = manage.Above(t, x) {
 		if u := x.Opts.Unique; queues(u) || u.GetSharedScope() != "" {
-			h := t.hashOf(x)
+			h := hashOf(x)
 			hashes = append(hashes, h[:]...)
-			t.countCompensation(h, 1)
+			countCompensation(t, h, 1)
 		}
 	}
 	if hashes != nil {
@@ -49,20 +49,20 @@ func (t Tx) CompensationRuns(j *job.Job) {
 }
 
 // CompensationEnded reverses CompensationRuns.
-func (t Tx) CompensationEnded(j *job.Job) {
+func CompensationEnded(t *txn.Tx, j *job.Job) {
 	if len(j.Opts.TopKey) == 0 || !t.Since(meta.VersionKeyOrder) {
 		return
 	}
 	hashes := slices.Clone(t.Get(keyCountedBy(j.ID)))
 	for h := range slices.Chunk(hashes, len(record.KeyHash{})) {
-		t.countCompensation(record.KeyHash(h), -1)
+		countCompensation(t, record.KeyHash(h), -1)
 	}
 	if len(hashes) > 0 {
 		t.Del(keyCountedBy(j.ID))
 	}
 }
 
-func (t Tx) countCompensation(h record.KeyHash, change int) {
+func countCompensation(t *txn.Tx, h record.KeyHash, change int) {
 	t.Spend(2 * txn.KeyCost)
 	if n := compensations(t, h) + uint64(change); n > 0 {
 		t.Set(keyCompensations(h), record.EncodeCount(n))

@@ -15,40 +15,43 @@ import (
 
 // debounce merges a submission into the waiting job: it replaces the job's input and restarts the
 // delay. A submission that differs in more than its input replaces the job instead.
-func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey) (txn.Answer, bool) {
+func debounce(
+	t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey,
+	supersede Superseder,
+) (txn.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
 	if slices.Contains(k.merged, id) { // a repeated submission must not restore an old input
-		return submit.AnswerExisting(t.Core(), k.Holder), true
+		return submit.AnswerExisting(t, k.Holder), true
 	}
 	j := t.Job(k.Holder)
-	if !t.sameSubmission(j, c) {
-		t.rememberMerged(h, k, c.Namespace)
-		t.replace(k.Holder, id)
-		t.setKey(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
+	if !sameSubmission(t, j, c) {
+		rememberMerged(t, h, k, c.Namespace)
+		replace(t, k.Holder, id, supersede)
+		setKey(t, h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
 		return txn.Answer{}, false
 	}
-	input, r := payload.CheckValue(t.Core(), c.Input, id)
+	input, r := payload.CheckValue(t, c.Input, id)
 	if r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
-	payload.ReplaceInput(t.Core(), j, input)
+	payload.ReplaceInput(t, j, input)
 	if t.Since(meta.VersionQueueRules) {
-		manage.DropTaskInputs(t.Core(), j) // overridden task inputs would hide the new input
+		manage.DropTaskInputs(t, j) // overridden task inputs would hide the new input
 	}
 	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
 		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
-		workflow.ClearJobTimeouts(t.Core(), j)
-		workflow.SetStartTime(t.Core(), j, due)
-		workflow.SetJobTimeouts(t.Core(), j)
+		workflow.ClearJobTimeouts(t, j)
+		workflow.SetStartTime(t, j, due)
+		workflow.SetJobTimeouts(t, j)
 		t.SetTimer(due, record.DutyStart, record.TaskRef{Job: j.ID})
 	}
 	if len(k.merged) == mergedMax {
 		k.merged = k.merged[1:]
 	}
 	k.merged = append(k.merged, id)
-	t.setKey(h, k)
+	setKey(t, h, k)
 	t.MarkChanged(j)
-	return t.deduplicated(c, graph, j.ID), true
+	return deduplicated(t, c, graph, j.ID), true
 }
 
 // debounceDue returns when a debounced job starts: one period after the last submission, but no
@@ -69,14 +72,14 @@ func mergedHash(h record.KeyHash) record.KeyHash { return record.KeyHashOf("merg
 
 // rememberMerged moves the merged IDs of a debounce key to the second record, before the key is
 // released.
-func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
+func rememberMerged(t *txn.Tx, h record.KeyHash, k *uniqueKey, namespace string) {
 	if len(k.merged) == 0 || !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	h = mergedHash(h)
 	merged := k.merged
-	if old := t.key(h); old != nil {
-		t.dropKey(h, old)
+	if old := readKey(t, h); old != nil {
+		dropKey(t, h, old)
 		merged = append(old.merged, merged...)
 	}
 	past := &uniqueKey{
@@ -84,14 +87,14 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 		until: t.Now + submit.KeyTTLMS,
 	}
 	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
-	t.setKey(h, past)
+	setKey(t, h, past)
 }
 
 // mergedEarlier looks up a submission's ID in the second record, and returns the job that it was
 // merged into.
-func (t Tx) mergedEarlier(h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
+func mergedEarlier(t *txn.Tx, h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
 	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(meta.VersionQueueRules) {
-		if past := t.key(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
+		if past := readKey(t, mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
 			return past.Holder, true
 		}
 	}

@@ -22,7 +22,7 @@ import (
 
 // checkChild validates the key of a child job. It rejects a key that an ancestor has, because the
 // two would wait for each other.
-func (t Tx) checkChild(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
+func checkChild(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	u := o.Unique
 	if !queues(u) {
 		return refusal.New(refusal.CodeInvalid, "the unique key of a child job needs the conflict policy wait")
@@ -30,9 +30,9 @@ func (t Tx) checkChild(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
 	h := UniqueHash(c.Namespace, g.Name, u)
-	for p := t.Lookup(o.Parent); p != nil; p = workflow.ParentOf(t.Core(), p) {
+	for p := t.Lookup(o.Parent); p != nil; p = workflow.ParentOf(t, p) {
 		t.Spend(txn.KeyCost)
-		if p.Opts.Unique != nil && t.hashOf(p) == h {
+		if p.Opts.Unique != nil && hashOf(p) == h {
 			return refusal.New(refusal.CodeConflict,
 				"the child job would wait forever for the unique key %q, which its ancestor %s holds: remove the key from one of them", u.Key, p.ID)
 		}
@@ -89,7 +89,7 @@ func locks(u *fsmpb.Unique, k *uniqueKey) bool {
 
 // stoppingBelow lists the jobs that run under the key of the ended job j, and of which a worker
 // still runs an attempt.
-func (t Tx) stoppingBelow(j *job.Job) []record.JobID {
+func stoppingBelow(t *txn.Tx, j *job.Job) []record.JobID {
 	if g := j.Plan.Graph; !g.Parental() && !g.Compensable() && !j.Derived() {
 		if t.M.HasRevokedLease(j.ID) {
 			return []record.JobID{j.ID}
@@ -100,13 +100,13 @@ func (t Tx) stoppingBelow(j *job.Job) []record.JobID {
 	if of, ok := record.JobIDOf(j.Opts.UndoOf); ok {
 		root = of
 	}
-	return slices.DeleteFunc(manage.JobsWithRevokedLeases(t.Core()), func(id record.JobID) bool { return id != j.ID && !t.below(id, root) })
+	return slices.DeleteFunc(manage.JobsWithRevokedLeases(t), func(id record.JobID) bool { return id != j.ID && !below(t, id, root) })
 }
 
 // below reports whether the job with the given ID is root, or runs under root's key.
-func (t Tx) below(id, root record.JobID) bool {
+func below(t *txn.Tx, id, root record.JobID) bool {
 	for j := t.Job(id); j != nil && id != root; j = t.Job(id) {
-		if j = manage.Above(t.Tx, j); j == nil {
+		if j = manage.Above(t, j); j == nil {
 			return false
 		}
 		id = j.ID
@@ -116,12 +116,12 @@ func (t Tx) below(id, root record.JobID) bool {
 
 // busyBelow reports whether a draining key's family is at work in a way that stillDraining does not
 // see. due is the time for which the key's timer was set.
-func (t Tx) busyBelow(h record.KeyHash, k *uniqueKey, due int64) bool {
+func busyBelow(t *txn.Tx, h record.KeyHash, k *uniqueKey, due int64) bool {
 	if !t.Since(meta.VersionKeyOrder) {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return compensations(t, h) > 0 || holder != nil && len(t.stoppingBelow(holder)) > 0 || t.cancelingItems(k.Holder, due)
+	return compensations(t, h) > 0 || holder != nil && len(stoppingBelow(t, holder)) > 0 || cancelingItems(t, k.Holder, due)
 }
 
 // maxTimersExamined limits the timers that cancelingItems reads.
@@ -129,7 +129,7 @@ const maxTimersExamined = 1000
 
 // cancelingItems reports whether child jobs below root are still to be canceled. A step with many
 // children cancels them over several entries, with a timer that is due at from or later.
-func (t Tx) cancelingItems(root record.JobID, from int64) bool {
+func cancelingItems(t *txn.Tx, root record.JobID, from int64) bool {
 	var jobs []record.JobID
 	n := 0
 	low, high := record.KeyTimer(from, record.DutyMany, record.TaskRef{}), record.KeyTimer(t.Now+1, record.DutyMany+1, record.TaskRef{})
@@ -140,5 +140,5 @@ func (t Tx) cancelingItems(root record.JobID, from int64) bool {
 		}
 	})
 	t.Spend(len(jobs) * txn.KeyCost)
-	return n == maxTimersExamined || slices.ContainsFunc(jobs, func(id record.JobID) bool { return t.below(id, root) })
+	return n == maxTimersExamined || slices.ContainsFunc(jobs, func(id record.JobID) bool { return below(t, id, root) })
 }

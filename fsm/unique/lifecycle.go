@@ -8,23 +8,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // JobCreated makes a new job the holder of its key, or the job that waits for it. Precondition:
 // Admit has admitted the job.
-func (t Tx) JobCreated(j *job.Job) {
+func JobCreated(t *txn.Tx, j *job.Job) {
 	u := j.Opts.Unique
 	if queues(u) {
-		t.acquireOrQueue(j)
+		acquireOrQueue(t, j)
 		return
 	}
-	h := t.hashOf(j)
-	k := t.key(h)
-	if k != nil && t.mayWait(u) {
+	h := hashOf(j)
+	k := readKey(t, h)
+	if k != nil && mayWait(t, u) {
 		k.Next = j.ID
-		t.setKey(h, k)
+		setKey(t, h, k)
 		return
 	}
 	if k == nil {
@@ -39,13 +40,13 @@ func (t Tx) JobCreated(j *job.Job) {
 		j.NotBefore = max(debounceDue(t.Now, k.since, u), t.Now+1)
 	default:
 		k.since = 0
-		t.startPeriod(h, k, u)
+		startPeriod(t, h, k, u)
 	}
-	t.setKey(h, k)
+	setKey(t, h, k)
 }
 
 // startPeriod sets the timer that releases a key, if the key has a period.
-func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
+func startPeriod(t *txn.Tx, h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	if u.PeriodMs > 0 {
 		k.until = t.Now + u.PeriodMs
 		t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
@@ -54,28 +55,28 @@ func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 
 // JobDue is called when a job's start time has come. It releases a debounce key, and reports
 // whether the job must wait for the holder of its key.
-func (t Tx) JobDue(j *job.Job) (held bool) {
+func JobDue(t *txn.Tx, j *job.Job) (held bool) {
 	u := j.Opts.Unique
-	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
+	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !mayWait(t, u) {
 		_, held = placeOf(t, j)
 		return held
 	}
-	h := t.hashOf(j)
-	k := t.key(h)
+	h := hashOf(j)
+	k := readKey(t, h)
 	if k == nil {
 		return false
 	}
 	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
-		t.rememberMerged(h, k, j.Namespace)
-		t.dropKey(h, k)
+		rememberMerged(t, h, k, j.Namespace)
+		dropKey(t, h, k)
 	}
 	return k.Next == j.ID
 }
 
 // JobHeld reports whether a job is waiting for the holder of its key.
-func (t Tx) JobHeld(j *job.Job) bool {
-	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
-		k := t.key(t.hashOf(j))
+func JobHeld(t *txn.Tx, j *job.Job) bool {
+	if u := j.Opts.Unique; u != nil && mayWait(t, u) {
+		k := readKey(t, hashOf(j))
 		return k != nil && k.Next == j.ID
 	}
 	_, held := placeOf(t, j)
@@ -84,7 +85,7 @@ func (t Tx) JobHeld(j *job.Job) bool {
 
 // JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
 // The first call releases an UNTIL_START key, and protects a keep-latest job from being replaced.
-func (t Tx) JobStarted(j *job.Job) {
+func JobStarted(t *txn.Tx, j *job.Job) {
 	if j.Begun {
 		return
 	}
@@ -94,18 +95,18 @@ func (t Tx) JobStarted(j *job.Job) {
 	if !until && u.Mode != fsmpb.Unique_KEEP_LATEST {
 		return
 	}
-	h := t.hashOf(j)
-	k := t.key(h)
+	h := hashOf(j)
+	k := readKey(t, h)
 	switch {
 	case k == nil || k.Holder != j.ID:
 	case until:
-		t.dropKey(h, k)
+		dropKey(t, h, k)
 		if k.queue.count > 0 {
-			t.passToQueue(h, k)
+			passToQueue(t, h, k)
 		}
 	case !k.started:
 		k.started = true
-		t.setKey(h, k)
+		setKey(t, h, k)
 	}
 }
 
@@ -117,7 +118,7 @@ func MayReopen(r reader, j *job.Job, workflow string) *refusal.Refusal {
 	}
 	// An ended job that still holds the key is either draining or being compensated. In the second
 	// case package undo rejects its retry.
-	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && k.awaited()) {
+	if _, k := findKey(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && k.awaited()) {
 		if k.Holder == j.ID && k.Next.IsZero() {
 			return refusal.New(refusal.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
 		}
@@ -144,7 +145,7 @@ func MayRunAgain(r job.Reader, top *job.Job, whole bool) *refusal.Refusal {
 	if no := MayReopen(r, top, top.Plan.Graph.Name); no != nil || !top.HasRetriedMembers(r) {
 		return no
 	}
-	if _, k := findKeyIn(r, top.Namespace, top.Plan.Graph.Name, top.Opts.Unique); k != nil && !k.Next.IsZero() {
+	if _, k := findKey(r, top.Namespace, top.Plan.Graph.Name, top.Opts.Unique); k != nil && !k.Next.IsZero() {
 		return refusal.New(refusal.CodeExists,
 			"job %s is next in line for the unique key %q: wait for it or cancel it, then retry", k.Next, top.Opts.Unique.Key)
 	}
@@ -153,107 +154,107 @@ func MayRunAgain(r job.Reader, top *job.Job, whole bool) *refusal.Refusal {
 
 // JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
 // retry.
-func (t Tx) JobReopened(j *job.Job) {
+func JobReopened(t *txn.Tx, j *job.Job) {
 	j.Begun = false
 	if queues(j.Opts.Unique) {
-		t.acquireOrQueue(j)
+		acquireOrQueue(t, j)
 		return
 	}
-	t.reacquire(j, false)
+	reacquire(t, j, false)
 }
 
 // FamilyResumed reacquires the key of an ended job for a member of its family that is retried
 // alone. The job has started by then, so a key with the scope UNTIL_START stays free.
-func (t Tx) FamilyResumed(top *job.Job) {
+func FamilyResumed(t *txn.Tx, top *job.Job) {
 	if u := top.Opts.Unique; u.Mode != fsmpb.Unique_UNIQUE || u.Scope != fsmpb.Unique_UNTIL_START {
-		t.reacquire(top, u.Mode == fsmpb.Unique_KEEP_LATEST)
+		reacquire(t, top, u.Mode == fsmpb.Unique_KEEP_LATEST)
 	}
 }
 
-func (t Tx) reacquire(j *job.Job, started bool) {
+func reacquire(t *txn.Tx, j *job.Job, started bool) {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return
 	}
-	h := t.hashOf(j)
+	h := hashOf(j)
 	k := &uniqueKey{Holder: j.ID, started: started}
-	if old := t.key(h); old != nil && (old.draining || j.HasRetriedMembers(t)) {
-		t.dropKey(h, old)
+	if old := readKey(t, h); old != nil && (old.draining || j.HasRetriedMembers(t)) {
+		dropKey(t, h, old)
 		k.queue = old.queue
 	}
-	t.startPeriod(h, k, u)
-	t.setKey(h, k)
+	startPeriod(t, h, k, u)
+	setKey(t, h, k)
 }
 
 // mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
-func (t Tx) mayWait(u *fsmpb.Unique) bool {
+func mayWait(t *txn.Tx, u *fsmpb.Unique) bool {
 	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
 		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(meta.VersionSettled)
 }
 
 // JobEnded releases the key of a job that has ended. If the job may need compensation, has retried
 // members or holds a lock, it leaves that to JobSettled.
-func (t Tx) JobEnded(j *job.Job) {
-	t.leaveQueue(j)
+func JobEnded(t *txn.Tx, j *job.Job) {
+	leaveQueue(t, j)
 	u := j.Opts.Unique
-	h := t.hashOf(j)
-	switch k := t.key(h); {
+	h := hashOf(j)
+	switch k := readKey(t, h); {
 	case k == nil || u.Mode == fsmpb.Unique_THROTTLE:
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
-		t.waiterLeft(h, k)
+		waiterLeft(t, h, k)
 	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t) || locks(u, k):
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(meta.VersionSettled):
-		t.release(h, k)
+		release(t, h, k)
 	}
 }
 
 // JobSettled releases the key of an ended job once its family is idle, if the job still holds
 // it.
-func (t Tx) JobSettled(j *job.Job) {
+func JobSettled(t *txn.Tx, j *job.Job, canceling CancelCheck) {
 	if !t.Since(meta.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
 	}
-	h := t.hashOf(j)
-	if k := t.key(h); k != nil && k.Holder == j.ID && !k.draining && !t.beginDraining(j, h, k) {
-		t.release(h, k)
+	h := hashOf(j)
+	if k := readKey(t, h); k != nil && k.Holder == j.ID && !k.draining && !beginDraining(t, j, h, k, canceling) {
+		release(t, h, k)
 	}
 }
 
 // release frees a key, or passes it to the job that waits for it.
-func (t Tx) release(h record.KeyHash, k *uniqueKey) {
-	t.dropKey(h, k)
+func release(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
+	dropKey(t, h, k)
 	if k.Next.IsZero() {
 		if k.queue.count > 0 {
-			t.passToQueue(h, k)
+			passToQueue(t, h, k)
 		}
 		return
 	}
 	next := t.Job(k.Next)
 	k = &uniqueKey{Holder: next.ID, queue: k.queue, cancellation: k.cancellation}
-	t.startPeriod(h, k, next.Opts.Unique)
-	t.setKey(h, k)
-	workflow.SetRunTimeout(t.Core(), next) // the wait for the key does not count toward the job's timeout
-	if workflow.MayStart(t.Core(), next) {
-		workflow.Start(t.Core(), next)
+	startPeriod(t, h, k, next.Opts.Unique)
+	setKey(t, h, k)
+	workflow.SetRunTimeout(t, next) // the wait for the key does not count toward the job's timeout
+	if workflow.MayStart(t, next) {
+		workflow.Start(t, next)
 	}
 }
 
 // PeriodOver releases a key whose period has ended. Its holder continues without it. A
 // cancellation that may reach the next job postpones that.
-func (t Tx) PeriodOver(h record.KeyHash) {
-	if k := t.key(h); k != nil {
+func PeriodOver(t *txn.Tx, h record.KeyHash, canceling CancelCheck) {
+	if k := readKey(t, h); k != nil {
 		due := k.until
 		k.until = 0 // the timer has just fired, so there is none to clear
-		if k.draining && (t.stillDraining(k) || t.busyBelow(h, k, due) || t.awaitsCancellation(h, k)) {
-			t.recheckDraining(h, k)
+		if k.draining && (stillDraining(t, k) || busyBelow(t, h, k, due) || awaitsCancellation(t, h, k, canceling)) {
+			recheckDraining(t, h, k)
 			return
 		}
-		if !k.draining && t.awaitsCancellation(h, k) {
-			t.extendPeriod(h, k)
+		if !k.draining && awaitsCancellation(t, h, k, canceling) {
+			extendPeriod(t, h, k)
 			return
 		}
-		t.release(h, k)
+		release(t, h, k)
 	}
 }
 
@@ -270,42 +271,42 @@ const (
 
 // beginDraining keeps the key of an ended job if a worker is still running that job or its
 // cancellation continues, and reports whether it did.
-func (t Tx) beginDraining(j *job.Job, h record.KeyHash, k *uniqueKey) bool {
+func beginDraining(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey, canceling CancelCheck) bool {
 	u := j.Opts.Unique
 	var stopping []record.JobID
 	busy := false
 	switch g := j.Plan.Graph; {
 	case locks(u, k):
-		stopping = t.stoppingBelow(j)
+		stopping = stoppingBelow(t, j)
 		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
-		busy = g.Parental() && cancels && t.cancelingItems(j.ID, t.Now+1) ||
+		busy = g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1) ||
 			(g.Parental() || j.Derived()) && compensations(t, h) > 0
-	case t.Since(meta.VersionQueueRules) && t.mayWait(u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
-		stopping = manage.StoppingJobs(t.Core(), j.ID)
+	case t.Since(meta.VersionQueueRules) && mayWait(t, u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
+		stopping = manage.StoppingJobs(t, j.ID)
 	}
-	kept := t.keptForCancellation(j, h, k)
+	kept := keptForCancellation(t, j, h, k, canceling)
 	if len(stopping) == 0 && !busy && !kept {
 		return false
 	}
 	k.merged = stopping[:min(len(stopping), mergedMax)]
-	t.dropKey(h, k) // also clears the timer of its period
+	dropKey(t, h, k) // also clears the timer of its period
 	k.draining = true
 	k.namespace = j.Namespace
 	k.since = t.Now
-	t.recheckDraining(h, k)
+	recheckDraining(t, h, k)
 	return true
 }
 
 // stillDraining reports whether a worker still runs the ended holder of a key, or a child of it.
-func (t Tx) stillDraining(k *uniqueKey) bool {
-	revoked := func(id record.JobID) bool { return workflow.HasRevokedAttempts(t.Core(), id) }
+func stillDraining(t *txn.Tx, k *uniqueKey) bool {
+	revoked := func(id record.JobID) bool { return workflow.HasRevokedAttempts(t, id) }
 	return k.draining && (revoked(k.Holder) || slices.ContainsFunc(k.merged, revoked))
 }
 
-func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
+func recheckDraining(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
 	k.until = t.Now + min(max((t.Now-k.since)/4, drainPollMinMS), drainPollMaxMS)
 	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
-	t.setKey(h, k)
+	setKey(t, h, k)
 }
 
 // claimant returns the job that holds the key, or that gets it as soon as the ended holder has
@@ -319,11 +320,11 @@ func (k *uniqueKey) claimant() record.JobID {
 
 // HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
 // for that job, so that the newest input runs last.
-func (t Tx) HeldByOlder(j *job.Job) bool {
+func HeldByOlder(t *txn.Tx, j *job.Job) bool {
 	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
 		return false
 	}
-	k := t.key(t.hashOf(j))
+	k := readKey(t, hashOf(j))
 	if k == nil || k.Holder == j.ID || !k.Next.IsZero() {
 		return false
 	}

@@ -50,13 +50,13 @@ func placeOf(r reader, j *job.Job) (place uint64, held bool) {
 }
 
 // acquireOrQueue gives a new or retried job its key, or else the last place in the key's queue.
-func (t Tx) acquireOrQueue(j *job.Job) {
-	h := t.hashOf(j)
-	k := t.key(h)
+func acquireOrQueue(t *txn.Tx, j *job.Job) {
+	h := hashOf(j)
+	k := readKey(t, h)
 	switch {
 	case k == nil:
 		k = &uniqueKey{Holder: j.ID}
-		t.startPeriod(h, k, j.Opts.Unique)
+		startPeriod(t, h, k, j.Opts.Unique)
 	case k.covers(j):
 		return
 	default:
@@ -67,7 +67,7 @@ func (t Tx) acquireOrQueue(j *job.Job) {
 		t.Set(keyPlace(j.ID), record.EncodeCount(k.queue.last))
 		t.Spend(2 * txn.KeyCost)
 	}
-	t.setKey(h, k)
+	setKey(t, h, k)
 }
 
 // covers reports whether a job may run under the key as it is held now: the job has kept it for
@@ -77,7 +77,7 @@ func (k *uniqueKey) covers(j *job.Job) bool {
 }
 
 // dequeue removes a place from a key's queue. The caller stores the key.
-func (t Tx) dequeue(h record.KeyHash, q *keyQueue, place uint64) {
+func dequeue(t *txn.Tx, h record.KeyHash, q *keyQueue, place uint64) {
 	t.Del(keyQueued(h, place))
 	t.Spend(2 * txn.KeyCost)
 	q.count--
@@ -93,34 +93,34 @@ func (t Tx) dequeue(h record.KeyHash, q *keyQueue, place uint64) {
 }
 
 // leaveQueue is called when a job has ended. It removes the job from its key's queue.
-func (t Tx) leaveQueue(j *job.Job) {
+func leaveQueue(t *txn.Tx, j *job.Job) {
 	place, held := placeOf(t, j)
 	if !held {
 		return
 	}
 	t.Del(keyPlace(j.ID))
 	if place != hasTurn {
-		h := t.hashOf(j)
-		k := t.key(h)
-		t.dequeue(h, &k.queue, place)
-		t.waiterLeft(h, k)
+		h := hashOf(j)
+		k := readKey(t, h)
+		dequeue(t, h, &k.queue, place)
+		waiterLeft(t, h, k)
 	}
 }
 
 // passToQueue gives a free key to the first job of its queue, which must not be empty.
-func (t Tx) passToQueue(h record.KeyHash, old *uniqueKey) {
+func passToQueue(t *txn.Tx, h record.KeyHash, old *uniqueKey) {
 	q := old.queue
 	next := t.Job(record.JobID(t.MustGet(keyQueued(h, q.first))))
-	t.dequeue(h, &q, q.first)
+	dequeue(t, h, &q, q.first)
 	k := &uniqueKey{Holder: next.ID, queue: q, cancellation: old.cancellation}
-	t.startPeriod(h, k, next.Opts.Unique)
-	t.setKey(h, k)
+	startPeriod(t, h, k, next.Opts.Unique)
+	setKey(t, h, k)
 	t.Set(keyPlace(next.ID), record.EncodeCount(hasTurn))
 	t.SetPromptTimer(record.DutyKeyTurn, record.TaskRef{Job: next.ID})
 }
 
 // FireTurn starts a job that has got its key, unless it has ended since.
-func (t Tx) FireTurn(id record.JobID) {
+func FireTurn(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil {
 		return
@@ -130,9 +130,9 @@ func (t Tx) FireTurn(id record.JobID) {
 	}
 	t.Del(keyPlace(id))
 	t.MarkChanged(j)
-	workflow.SetRunTimeout(t.Core(), j) // the wait for the key does not count toward the job's timeout
+	workflow.SetRunTimeout(t, j) // the wait for the key does not count toward the job's timeout
 	if !j.ByWall && (j.NotBefore == 0 || t.Get(record.KeyTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: id})) == nil) {
-		workflow.Start(t.Core(), j) // otherwise its start timer does that
+		workflow.Start(t, j) // otherwise its start timer does that
 	}
 }
 

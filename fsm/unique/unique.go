@@ -2,7 +2,7 @@
 // the four modes of fsmpb.Unique: unique, throttle, debounce and keep-latest.
 //
 // Each key in use has one record (uniqueKey), which names the job that holds it and at most one job
-// that is to replace it. Any number of jobs may queue behind those (queue.go). Tx.Admit decides what
+// that is to replace it. Any number of jobs may queue behind those (queue.go). Admit decides what
 // happens to a new submission, and lifecycle.go acquires and releases keys as jobs start and end.
 //
 // A key's record changes atomically with its job, in the same log entry, so a lock can be neither
@@ -16,23 +16,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct {
-	*kernel.Tx
-	// Superseding is called before a job is canceled in favor of a later submission. It must be set
-	// for Admit.
-	Superseding func(old *job.Job, by record.JobID)
-	// Canceling reports whether the bulk operation or batch with an ID is canceling jobs, and
-	// whether it may yet cancel j. If it is nil, JobSettled and PeriodOver wait for none.
-	Canceling func(t *kernel.Tx, id record.JobID, j *job.Job) (runs, mayCancel bool)
-}
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{Tx: t} }
 
 // Checker adds the invariants of unique keys to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
@@ -133,6 +120,9 @@ func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 	return job.UniqueHash(namespace, workflow, u)
 }
 
+// reader reads from a transaction or from a view.
+type reader interface{ Get(key []byte) []byte }
+
 // findKey returns the hash and the record of a submission's key. The record is nil if the key is
 // free.
 //
@@ -140,14 +130,7 @@ func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 // than its decoded value. Such a key is looked up first, because two jobs from that time may hold
 // different keys for equal values. New jobs never acquire one: they are deduplicated against its
 // holder or replace it.
-func (t Tx) findKey(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
-	return findKeyIn(t.Tx, namespace, workflow, u)
-}
-
-// reader reads from a transaction or from a view.
-type reader interface{ Get(key []byte) []byte }
-
-func findKeyIn(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
+func findKey(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
 	if u.ByValue != "" && u.ByValue != u.Key && !queues(u) && u.SharedScope == "" && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
 		old := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: u.Mode, Derived: u.Derived, Key: u.Key})
 		if k := readKey(r, old); k != nil {
@@ -159,10 +142,10 @@ func findKeyIn(r reader, namespace, workflow string, u *fsmpb.Unique) (record.Ke
 }
 
 // HolderOf returns the job that holds a unique key of a workflow, in any mode.
-func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool) {
+func HolderOf(t *txn.Tx, namespace, workflow, key string) (id record.JobID, ok bool) {
 	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
 		h := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})
-		if k := t.key(h); k != nil && !t.holderIDReused(h, k) {
+		if k := readKey(t, h); k != nil && !holderIDReused(t, h, k) {
 			return k.Holder, true
 		}
 	}
@@ -170,11 +153,9 @@ func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool)
 }
 
 // hashOf returns the hash of the key that a job was submitted with.
-func (t Tx) hashOf(j *job.Job) record.KeyHash {
+func hashOf(j *job.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
 }
-
-func (t Tx) key(h record.KeyHash) *uniqueKey { return readKey(t.Tx, h) }
 
 func readKey(r reader, h record.KeyHash) *uniqueKey {
 	if b := r.Get(KeyUnique(h)); b != nil {
@@ -183,10 +164,10 @@ func readKey(r reader, h record.KeyHash) *uniqueKey {
 	return nil
 }
 
-func (t Tx) setKey(h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.encode()) }
+func setKey(t *txn.Tx, h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.encode()) }
 
 // dropKey deletes the record of a key and its timer.
-func (t Tx) dropKey(h record.KeyHash, k *uniqueKey) {
+func dropKey(t *txn.Tx, h record.KeyHash, k *uniqueKey) {
 	if k.until != 0 {
 		t.ClearTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
 	}
@@ -198,7 +179,7 @@ func KeyUnique(h record.KeyHash) []byte { return append(record.NewKey(record.Tag
 
 // holderIDReused reports whether the holder's ID now belongs to an unrelated job. That can happen
 // only to a throttle key, whose window outlives a purged job.
-func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
+func holderIDReused(t *txn.Tx, h record.KeyHash, k *uniqueKey) bool {
 	if k.until == 0 || k.draining || !t.Since(meta.VersionReusedIDs) {
 		return false
 	}
@@ -209,22 +190,22 @@ func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
 	if j.Opts.Unique == nil {
 		return true
 	}
-	own, _ := t.findKey(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
-	return own != h && t.hashOf(j) != h
+	own, _ := findKey(t, j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
+	return own != h && hashOf(j) != h
 }
 
 // DropKeyOf ends the throttle window of a job whose namespace is being deleted.
-func (t Tx) DropKeyOf(j *job.Job) {
-	h := t.hashOf(j)
-	if k := t.key(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
-		t.dropKey(h, k)
+func DropKeyOf(t *txn.Tx, j *job.Job) {
+	h := hashOf(j)
+	if k := readKey(t, h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+		dropKey(t, h, k)
 	}
 }
 
 // DropKeyIn deletes the key with hash h, if it belongs to the namespace. The argument stored is its
 // record. Precondition: the namespace has no jobs left.
-func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
+func DropKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
 	if k := DecodeUniqueKey(stored); k.namespace == namespace {
-		t.dropKey(h, k)
+		dropKey(t, h, k)
 	}
 }

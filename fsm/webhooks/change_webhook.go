@@ -15,33 +15,33 @@ import (
 // resuming are idempotent, but each test sends another delivery.
 //
 // Refusals: NOT_FOUND, INVALID.
-func (t Tx) ChangeWebhook(c *fsmpb.ChangeWebhook) txn.Answer {
+func ChangeWebhook(t *txn.Tx, c *fsmpb.ChangeWebhook) txn.Answer {
 	ns := c.GetName().GetNamespace()
 	switch k := c.GetName().GetKind().(type) {
 	case *fsmpb.WebhookName_Source:
-		s := t.source(ns, k.Source)
+		s := loadSource(t, ns, k.Source)
 		if s == nil {
 			return txn.Answer{Refusal: noSource(ns, k.Source)}
 		}
-		return t.changeSource(s, c.Change)
+		return changeSource(t, s, c.Change)
 	case *fsmpb.WebhookName_Endpoint:
-		p := t.hooks().byName[ns][k.Endpoint]
+		p := memoryOf(t).byName[ns][k.Endpoint]
 		if p == nil {
 			return txn.Answer{Refusal: noEndpoint(ns, k.Endpoint)}
 		}
-		return t.changeEndpoint(p, c.Change)
+		return changeEndpoint(t, p, c.Change)
 	}
 	return txn.Reject(refusal.CodeInvalid, "specify a webhook source or a webhook endpoint")
 }
 
-func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) txn.Answer {
+func changeSource(t *txn.Tx, s *hookSource, change fsmpb.WebhookChange) txn.Answer {
 	switch change {
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE:
 		t.Del(keySource(s.namespace, s.name))
 		if s.makesJobs() {
 			t.Unrefer(s.graph)
 		}
-		t.hooks().sources--
+		memoryOf(t).sources--
 		return txn.Answer{}
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_PAUSE:
 		s.paused = true
@@ -50,14 +50,14 @@ func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) txn.Answer {
 	default:
 		return txn.Reject(refusal.CodeInvalid, "a webhook source can be paused, resumed and deleted")
 	}
-	t.setSource(s)
+	setSource(t, s)
 	return txn.Answer{}
 }
 
-func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) txn.Answer {
+func changeEndpoint(t *txn.Tx, p *hookEndpoint, change fsmpb.WebhookChange) txn.Answer {
 	switch change {
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE:
-		t.hooks().remove(p)
+		memoryOf(t).remove(p)
 		t.Del(keyEndpoint(p.namespace, p.name))
 		t.DropPrefix(keyDeliveries(p.id))
 		t.Result.Webhooks = true
@@ -73,7 +73,7 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) txn.Answ
 		if p.disabled != "" {
 			return txn.Reject(refusal.CodeConflict, "the endpoint is disabled (%s): resume it first", p.disabled)
 		}
-		ref := t.deliver(p, EventTest, record.JobID{}, eventBody(EventTest, t.Wall, eventData{Namespace: p.namespace, Endpoint: p.name}))
+		ref := deliver(t, p, EventTest, record.JobID{}, eventBody(EventTest, t.Wall, eventData{Namespace: p.namespace, Endpoint: p.name}))
 		if ref == (record.DeliveryRef{}) {
 			return txn.Reject(refusal.CodeTooLarge, "the endpoint has %d pending deliveries, the maximum", PendingMax)
 		}
@@ -81,25 +81,25 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) txn.Answ
 	default:
 		return txn.Reject(refusal.CodeInvalid, "a webhook endpoint can be paused, resumed, tested and deleted")
 	}
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 	return txn.Answer{}
 }
 
 // RemoveSome deletes at most the given number of a namespace's sources and endpoints, and returns
 // how many it deleted.
-func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
+func RemoveSome(t *txn.Tx, namespace string, limit int) (removed int) {
 	var names []*fsmpb.WebhookName
 	low := keySource(namespace, "")
 	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Source{Source: string(k[len(low):])}})
 	})
-	for _, p := range slices.Clone(t.hooks().ordered[namespace]) {
+	for _, p := range slices.Clone(memoryOf(t).ordered[namespace]) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Endpoint{Endpoint: p.name}})
 	}
 	names = names[:min(len(names), limit)]
 	for _, name := range names {
 		t.Spend(4 * txn.KeyCost)
-		t.ChangeWebhook(&fsmpb.ChangeWebhook{Name: name, Change: fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE})
+		ChangeWebhook(t, &fsmpb.ChangeWebhook{Name: name, Change: fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE})
 	}
 	return len(names)
 }

@@ -125,7 +125,7 @@ func decodeDelivery(ref record.DeliveryRef, b []byte) *delivery {
 	return v
 }
 
-func (t Tx) delivery(ref record.DeliveryRef) *delivery {
+func loadDelivery(t *txn.Tx, ref record.DeliveryRef) *delivery {
 	if b := t.Get(keyDelivery(ref)); b != nil {
 		return decodeDelivery(ref, b)
 	}
@@ -134,8 +134,8 @@ func (t Tx) delivery(ref record.DeliveryRef) *delivery {
 
 // deliver creates a pending delivery of an event. It returns the zero reference if the endpoint has
 // too many.
-func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte) record.DeliveryRef {
-	t.hooks().touch(p)
+func deliver(t *txn.Tx, p *hookEndpoint, event string, job record.JobID, body []byte) record.DeliveryRef {
+	memoryOf(t).touch(p)
 	if p.pending >= PendingMax {
 		p.dropped++
 		return record.DeliveryRef{}
@@ -144,13 +144,13 @@ func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte
 		ref: record.DeliveryRef{Endpoint: p.id, Seq: t.NextSeq()}, event: event, job: job, createdMS: t.Now,
 		startMS: t.Now, body: body,
 	}
-	t.addPending(p, d, t.Now)
+	addPending(t, p, d, t.Now)
 	return d.ref
 }
 
 // addPending makes a delivery PENDING with a due time. Precondition: the delivery is new, or
 // removePending or removeEnded has been called.
-func (t Tx) addPending(p *hookEndpoint, d *delivery, due int64) {
+func addPending(t *txn.Tx, p *hookEndpoint, d *delivery, due int64) {
 	d.state = DeliveryPending
 	d.dueMS = due
 	d.endedMS = 0
@@ -158,21 +158,21 @@ func (t Tx) addPending(p *hookEndpoint, d *delivery, due int64) {
 	t.Set(keyDelivery(d.ref), d.encode())
 	t.Set(keyDue(d.ref, due), nil)
 	p.pending++
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 	t.Result.Webhooks = true
 }
 
 // removePending reverses addPending.
-func (t Tx) removePending(p *hookEndpoint, d *delivery) {
+func removePending(t *txn.Tx, p *hookEndpoint, d *delivery) {
 	t.Del(keyDue(d.ref, d.dueMS))
 	p.pending--
 	d.dueMS = 0
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 }
 
 // addEnded ends a delivery in state s, and deletes the oldest ended ones beyond EndedMax.
 // Precondition: removePending has been called.
-func (t Tx) addEnded(p *hookEndpoint, d *delivery, s DeliveryState) {
+func addEnded(t *txn.Tx, p *hookEndpoint, d *delivery, s DeliveryState) {
 	d.state = s
 	d.endedMS = t.Now
 	d.position = p.tail
@@ -181,19 +181,19 @@ func (t Tx) addEnded(p *hookEndpoint, d *delivery, s DeliveryState) {
 	t.Set(keyDelivery(d.ref), d.encode())
 	t.Set(keyEnded(p.id, d.position), record.BigEndian.AppendUint64(nil, d.ref.Seq))
 	for p.ended > EndedMax {
-		seq := t.oldestEnded(p)
+		seq := oldestEnded(t, p)
 		t.Del(keyEnded(p.id, p.head))
 		t.Del(keyDelivery(record.DeliveryRef{Endpoint: p.id, Seq: seq}))
 		p.head++
 		p.ended--
 	}
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 }
 
 // oldestEnded advances p.head to the oldest ended delivery and returns its sequence number.
 // Replayed deliveries leave gaps in the list, possibly long ones, so it seeks instead of probing
 // each position. Precondition: there is an ended delivery.
-func (t Tx) oldestEnded(p *hookEndpoint) (seq uint64) {
+func oldestEnded(t *txn.Tx, p *hookEndpoint) (seq uint64) {
 	if b := t.Get(keyEnded(p.id, p.head)); b != nil {
 		return record.BigEndian.Uint64(b)
 	}
@@ -204,10 +204,10 @@ func (t Tx) oldestEnded(p *hookEndpoint) (seq uint64) {
 }
 
 // removeEnded reverses addEnded.
-func (t Tx) removeEnded(p *hookEndpoint, d *delivery) {
+func removeEnded(t *txn.Tx, p *hookEndpoint, d *delivery) {
 	t.Del(keyEnded(p.id, d.position))
 	p.ended--
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 }
 
 // retryMS returns the time of the next attempt after one that failed at time now, or 0 to give up.
@@ -245,13 +245,13 @@ const statusGone = 410
 // disables the endpoint, whose other deliveries stay pending.
 //
 // Refusals: STALE (the attempt was already reported, or the delivery has ended or was deleted).
-func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) txn.Answer {
-	p := t.hooks().byID[c.GetDelivery().GetEndpoint()]
-	d := t.delivery(deliveryRefOf(c.Delivery))
+func ReportDelivery(t *txn.Tx, c *fsmpb.ReportDelivery) txn.Answer {
+	p := memoryOf(t).byID[c.GetDelivery().GetEndpoint()]
+	d := loadDelivery(t, deliveryRefOf(c.Delivery))
 	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
 		return txn.Reject(refusal.CodeStale, "this attempt was already reported, or the delivery has finished")
 	}
-	t.removePending(p, d)
+	removePending(t, p, d)
 	d.attempts++
 	d.status, d.err = c.Status, refusal.Truncate(c.Error, deliveryErrorMax)
 	p.lastStatus = d.status
@@ -262,25 +262,25 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) txn.Answer {
 		p.delivered++
 		p.notBefore = 0
 		t.Counters().Deliveries++
-		t.addEnded(p, d, DeliveryDelivered)
+		addEnded(t, p, d, DeliveryDelivered)
 		return txn.Answer{}
 	}
 	t.Counters().DeliveryFailures++
 	if c.Status == statusGone {
 		p.disabled = fmt.Sprintf("it answered 410 Gone at %s", Stamp(t.Wall))
 		p.failed++
-		t.addEnded(p, d, DeliveryFailed)
+		addEnded(t, p, d, DeliveryFailed)
 		return txn.Answer{}
 	}
 	if after := min(c.RetryAfterMs, retryAfterMaxMS); after > 0 {
 		p.notBefore = max(p.notBefore, t.Now+after)
 	}
 	if next := d.retryMS(t.Now, c.RetryAfterMs); next > 0 {
-		t.addPending(p, d, next)
+		addPending(t, p, d, next)
 		return txn.Answer{}
 	}
 	p.failed++
-	t.addEnded(p, d, DeliveryFailed)
+	addEnded(t, p, d, DeliveryFailed)
 	return txn.Answer{}
 }
 
@@ -289,10 +289,10 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) txn.Answer {
 // keeps its ID, becomes due at once, and restarts its backoff.
 //
 // Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
-func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) txn.Answer {
-	p := t.hooks().byName[c.Namespace][c.Endpoint]
+func ReplayDelivery(t *txn.Tx, c *fsmpb.ReplayDelivery) txn.Answer {
+	p := memoryOf(t).byName[c.Namespace][c.Endpoint]
 	if c.Delivery != nil {
-		p = t.hooks().byID[c.Delivery.Endpoint]
+		p = memoryOf(t).byID[c.Delivery.Endpoint]
 	}
 	switch {
 	case p == nil || p.namespace != c.Namespace:
@@ -300,36 +300,36 @@ func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) txn.Answer {
 	case p.disabled != "":
 		return txn.Reject(refusal.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
 	case c.InBackoffAfter != nil && t.Since(meta.VersionBulk):
-		return t.replayInBackoff(p, *c.InBackoffAfter)
+		return replayInBackoff(t, p, *c.InBackoffAfter)
 	case c.Delivery == nil:
-		return t.replayFailed(p, t.Clock().Elapsed(c.SinceMs))
+		return replayFailed(t, p, t.Clock().Elapsed(c.SinceMs))
 	}
-	d := t.delivery(deliveryRefOf(c.Delivery))
+	d := loadDelivery(t, deliveryRefOf(c.Delivery))
 	if d == nil {
 		return txn.Reject(refusal.CodeNotFound,
 			"there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones",
 			EndedMax)
 	}
-	t.replay(p, d)
+	replay(t, p, d)
 	return txn.Answer{Delivery: d.ref, Count: 1}
 }
 
-func (t Tx) replayFailed(p *hookEndpoint, since int64) txn.Answer {
+func replayFailed(t *txn.Tx, p *hookEndpoint, since int64) txn.Answer {
 	var failed []*delivery
 	t.Ascend(keyEnded(p.id, p.head), keyEnded(p.id, p.tail), 0, func(_, b []byte) { // at most EndedMax
-		if d := t.delivery(record.DeliveryRef{Endpoint: p.id, Seq: record.BigEndian.Uint64(b)}); d.state == DeliveryFailed && d.createdMS >= since {
+		if d := loadDelivery(t, record.DeliveryRef{Endpoint: p.id, Seq: record.BigEndian.Uint64(b)}); d.state == DeliveryFailed && d.createdMS >= since {
 			failed = append(failed, d)
 		}
 	})
 	for _, d := range failed {
-		t.replay(p, d)
+		replay(t, p, d)
 	}
 	return txn.Answer{Count: uint32(len(failed))}
 }
 
 // replayInBackoff examines a batch of deliveries after a sequence number. If there may be more, the
 // answer names the last one.
-func (t Tx) replayInBackoff(p *hookEndpoint, after uint64) (a txn.Answer) {
+func replayInBackoff(t *txn.Tx, p *hookEndpoint, after uint64) (a txn.Answer) {
 	low := append(keyDelivery(record.DeliveryRef{Endpoint: p.id, Seq: after}), 0)
 	high := append(keyDelivery(record.DeliveryRef{Endpoint: p.id, Seq: math.MaxUint64}), 0)
 	var batch []record.DeliveryRef
@@ -338,8 +338,8 @@ func (t Tx) replayInBackoff(p *hookEndpoint, after uint64) (a txn.Answer) {
 	})
 	for _, ref := range batch {
 		t.Spend(3 * txn.KeyCost)
-		if d := t.delivery(ref); d.state == DeliveryPending && max(d.dueMS, p.notBefore) > t.Now {
-			t.replay(p, d)
+		if d := loadDelivery(t, ref); d.state == DeliveryPending && max(d.dueMS, p.notBefore) > t.Now {
+			replay(t, p, d)
 			a.Count++
 		}
 	}
@@ -348,17 +348,17 @@ func (t Tx) replayInBackoff(p *hookEndpoint, after uint64) (a txn.Answer) {
 		return a
 	}
 	p.notBefore = 0 // a Retry-After header would still hold them all back
-	t.hooks().touch(p)
+	memoryOf(t).touch(p)
 	t.Result.Webhooks = true
 	return a
 }
 
-func (t Tx) replay(p *hookEndpoint, d *delivery) {
+func replay(t *txn.Tx, p *hookEndpoint, d *delivery) {
 	if d.state == DeliveryPending {
-		t.removePending(p, d)
+		removePending(t, p, d)
 	} else {
-		t.removeEnded(p, d)
+		removeEnded(t, p, d)
 	}
 	d.attemptsAtReplay, d.startMS = d.attempts, t.Now
-	t.addPending(p, d, t.Now)
+	addPending(t, p, d, t.Now)
 }

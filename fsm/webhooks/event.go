@@ -7,12 +7,13 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // JobEnded creates a delivery for each endpoint that subscribes to the end of a job.
-func (t Tx) JobEnded(j *job.Job) {
-	all := t.hooks().ordered[j.Namespace]
+func JobEnded(t *txn.Tx, j *job.Job) {
+	all := memoryOf(t).ordered[j.Namespace]
 	if len(all) == 0 {
 		return
 	}
@@ -31,16 +32,16 @@ func (t Tx) JobEnded(j *job.Job) {
 				CancelReason: j.CancelReason(),
 			}
 			if j.State == record.JobFailure && j.Failed {
-				data.Error = errorOf(j, j.FailedAt, t.failure(j.FailedAt))
+				data.Error = errorOf(j, j.FailedAt, failure(t, j.FailedAt))
 			}
 			body = eventBody(event, t.Wall, data)
 		}
-		t.deliver(p, event, j.ID, body)
+		deliver(t, p, event, j.ID, body)
 	}
 }
 
 // failure returns the error with which the given task failed its job.
-func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
+func failure(t *txn.Tx, at record.TaskRef) *fsmpb.Error {
 	b := t.Get(record.KeyAttempt(at, job.StepErrorNumber))
 	if tk := t.Task(t.Job(at.Job), at); b == nil && tk != nil {
 		b = t.Get(record.KeyAttempt(at, tk.Tries))
@@ -53,9 +54,9 @@ func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
 
 // TaskDead creates a delivery for each endpoint that subscribes to the death of a task. The job
 // itself may continue.
-func (t Tx) TaskDead(j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
+func TaskDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	var body []byte
-	for _, p := range t.hooks().ordered[j.Namespace] {
+	for _, p := range memoryOf(t).ordered[j.Namespace] {
 		if !p.wants(EventTaskDead, j.Plan.Graph.Name) {
 			continue
 		}
@@ -65,7 +66,7 @@ func (t Tx) TaskDead(j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Erro
 				Task: j.Plan.Steps[ref.Step].Step.Task, Attempts: tk.Attempts, Crashes: tk.Crashes, Error: errorOf(j, ref, e),
 			})
 		}
-		t.deliver(p, EventTaskDead, j.ID, body)
+		deliver(t, p, EventTaskDead, j.ID, body)
 	}
 }
 

@@ -31,8 +31,8 @@ const (
 //
 // Refusals: NOT_FOUND, WEBHOOK_PAUSED, INVALID, TOO_LARGE, and those of SubmitJob. Quotas and
 // drained queues apply, but with extra headroom.
-func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
-	s := t.source(c.Namespace, c.Source)
+func ReceiveWebhook(t *txn.Tx, c *fsmpb.ReceiveWebhook) txn.Answer {
+	s := loadSource(t, c.Namespace, c.Source)
 	switch {
 	case s == nil:
 		return txn.Answer{Refusal: noSource(c.Namespace, c.Source)}
@@ -45,12 +45,12 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
 		return txn.Reject(refusal.CodeWebhookPaused, "the webhook source %q was changed a moment ago: send again", s.name)
 	}
 	if s.signal != "" {
-		return t.sendAsSignal(s, c)
+		return sendAsSignal(t, s, c)
 	}
 	hash := receiptHash(c)
 	if b := t.Get(keyReceipt(hash)); b != nil {
 		s.duplicates++
-		t.setSource(s)
+		setSource(t, s)
 		return txn.Answer{Job: decodeReceipt(b).job, Existing: true}
 	}
 	if s.receipts >= receiptsMax {
@@ -61,7 +61,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
 	if t.Since(meta.VersionWebhookHeadroom) {
 		from = txn.FromWebhook
 	}
-	a := submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
+	a := submit.SubmitJob(t, &fsmpb.SubmitJob{
 		Job: c.Job, Namespace: s.namespace, Graph: t.MustGet(record.KeyGraph(s.graph)), Input: c.Input,
 		RetainMs: s.retainMS, Options: s.options,
 	}, from)
@@ -74,7 +74,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
 	s.received++
 	s.receipts++
 	s.lastMS = t.Now
-	t.setSource(s)
+	setSource(t, s)
 	return a
 }
 
@@ -82,7 +82,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
 // graph, the signal goes to the job whose unique key is that subject, and starts the job if
 // necessary. The delivery ID becomes the signal's deduplication key, which is kept as long as a
 // receipt.
-func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) txn.Answer {
+func sendAsSignal(t *txn.Tx, s *hookSource, c *fsmpb.ReceiveWebhook) txn.Answer {
 	doc := c.Input.GetInline()
 	if c.Input.GetBlob() != nil || len(doc) > job.MaxInline {
 		return txn.Reject(refusal.CodeTooLarge, "this source turns messages into signals, which are limited to %d bytes", job.MaxInline)
@@ -108,7 +108,7 @@ func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) txn.Answer {
 			RetainMs: s.retainMS, Options: options,
 		}
 	}
-	a := signals.In(t.Tx).SendMessage(signal)
+	a := signals.SendMessage(t, signal)
 	switch {
 	case a.Refusal != nil:
 		return a
@@ -118,7 +118,7 @@ func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) txn.Answer {
 		s.received++
 		s.lastMS = t.Now
 	}
-	t.setSource(s)
+	setSource(t, s)
 	return a
 }
 
@@ -160,11 +160,11 @@ func decodeReceipt(b []byte) receipt {
 }
 
 // FireReceipt deletes an expired receipt.
-func (t Tx) FireReceipt(hash record.JobID) {
+func FireReceipt(t *txn.Tx, hash record.JobID) {
 	r := decodeReceipt(t.MustGet(keyReceipt(hash)))
 	t.Del(keyReceipt(hash))
-	if s := t.source(r.namespace, r.name); s != nil && s.id == r.source {
+	if s := loadSource(t, r.namespace, r.name); s != nil && s.id == r.source {
 		s.receipts--
-		t.setSource(s)
+		setSource(t, s)
 	}
 }

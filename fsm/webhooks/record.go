@@ -242,8 +242,8 @@ func (h *hooks) touch(p *hookEndpoint) {
 }
 
 // Flush writes the changed endpoints.
-func (t Tx) Flush() {
-	h := t.hooks()
+func Flush(t *txn.Tx) {
+	h := memoryOf(t)
 	for _, p := range h.changed {
 		p.dirty = false
 		if !p.deleted {
@@ -268,16 +268,16 @@ func Load(m *kernel.Machine) {
 	})
 }
 
-func (t Tx) hooks() *hooks { return t.M.FeatureMemory(txn.MemoryWebhooks).(*hooks) }
+func memoryOf(t *txn.Tx) *hooks { return t.M.FeatureMemory(txn.MemoryWebhooks).(*hooks) }
 
-func (t Tx) source(namespace, name string) *hookSource {
+func loadSource(t *txn.Tx, namespace, name string) *hookSource {
 	if b := t.Get(keySource(namespace, name)); b != nil {
 		return decodeSource(namespace, name, b)
 	}
 	return nil
 }
 
-func (t Tx) setSource(s *hookSource) { t.Set(keySource(s.namespace, s.name), s.encode()) }
+func setSource(t *txn.Tx, s *hookSource) { t.Set(keySource(s.namespace, s.name), s.encode()) }
 
 func noSource(namespace, name string) *refusal.Refusal {
 	return refusal.New(refusal.CodeNotFound,

@@ -22,7 +22,7 @@ import (
 // It is idempotent.
 //
 // Refusals: INVALID, TOO_LARGE, TYPE_MISMATCH (in a source's graph).
-func (t Tx) SetWebhook(c *fsmpb.SetWebhook) txn.Answer {
+func SetWebhook(t *txn.Tx, c *fsmpb.SetWebhook) txn.Answer {
 	ns := c.GetName().GetNamespace()
 	if !refusal.ValidName(ns) {
 		return txn.Reject(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
@@ -30,29 +30,29 @@ func (t Tx) SetWebhook(c *fsmpb.SetWebhook) txn.Answer {
 	switch k := c.GetName().GetKind().(type) {
 	case *fsmpb.WebhookName_Source:
 		if c.Source != nil && c.Endpoint == nil && refusal.ValidName(k.Source) {
-			return t.setHookSource(ns, k.Source, c)
+			return setHookSource(t, ns, k.Source, c)
 		}
 	case *fsmpb.WebhookName_Endpoint:
 		if c.Endpoint != nil && c.Source == nil && refusal.ValidName(k.Endpoint) {
-			return t.setHookEndpoint(ns, k.Endpoint, c)
+			return setHookEndpoint(t, ns, k.Endpoint, c)
 		}
 	}
 	return txn.Reject(refusal.CodeInvalid, "a webhook must be a source or an endpoint, with a name of 1 to 255 bytes and its settings")
 }
 
-func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) txn.Answer {
+func setHookSource(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	p := c.Source
 	if r := checkSource(p); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	hash, r := t.checkTarget(ns, p)
+	hash, r := checkTarget(t, ns, p)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	s := t.source(ns, name)
+	s := loadSource(t, ns, name)
 	created := s == nil
 	if created {
-		if t.hooks().sources >= sourcesMax {
+		if memoryOf(t).sources >= sourcesMax {
 			return txn.Reject(refusal.CodeTooLarge, "the cluster has %d webhook sources, the maximum: delete an unused one", sourcesMax)
 		}
 		s = &hookSource{namespace: ns, name: name, createdMS: t.Now}
@@ -63,7 +63,7 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	}
 	if created {
 		s.id = t.NextSeq()
-		t.hooks().sources++
+		memoryOf(t).sources++
 	}
 	if created || s.graph != hash {
 		if len(p.Graph) > 0 {
@@ -81,13 +81,13 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	s.maxBytes = cmp.Or(p.MaxBytes, hookBytesDefault)
 	s.options, s.retainMS = p.Options, p.RetainMs
 	s.signal, s.subjectPointer = p.Signal, p.About
-	t.setSource(s)
+	setSource(t, s)
 	return txn.Answer{Created: created}
 }
 
 // checkTarget validates the job or signal that a source's messages become. It returns the hash of
 // the source's graph, which is zero if the source only sends signals.
-func (t Tx) checkTarget(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *refusal.Refusal) {
+func checkTarget(t *txn.Tx, ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *refusal.Refusal) {
 	if p.Signal != "" || p.About != "" {
 		switch {
 		case !t.Since(meta.VersionSignals):
@@ -120,7 +120,7 @@ func (t Tx) checkTarget(ns string, p *fsmpb.WebhookSource) (hash record.GraphHas
 	if err != nil {
 		return hash, refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
-	return hash, submit.CheckTaskTypes(t.Core(), graph, ns)
+	return hash, submit.CheckTaskTypes(t, graph, ns)
 }
 
 func checkSource(p *fsmpb.WebhookSource) *refusal.Refusal {
@@ -139,12 +139,12 @@ func checkSource(p *fsmpb.WebhookSource) *refusal.Refusal {
 	return checkFilter("events", p.Events)
 }
 
-func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) txn.Answer {
+func setHookEndpoint(t *txn.Tx, ns, name string, c *fsmpb.SetWebhook) txn.Answer {
 	settings := c.Endpoint
 	if r := checkEndpoint(settings); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	h := t.hooks()
+	h := memoryOf(t)
 	p := h.byName[ns][name]
 	created := p == nil
 	if created {

@@ -1,21 +1,15 @@
 // Package webhooks (server internals) implements inbound and outbound webhooks.
 //
-// A source turns inbound messages into jobs or signals (Tx.ReceiveWebhook). It remembers each
+// A source turns inbound messages into jobs or signals (ReceiveWebhook). It remembers each
 // message's ID for a week, so a repeated message has no effect.
 //
-// An endpoint subscribes to events, such as the end of a job (Tx.JobEnded). Each event becomes a
+// An endpoint subscribes to events, such as the end of a job (JobEnded). Each event becomes a
 // delivery record in the same log entry, and is sent at least once. This package only keeps the
 // state: the nodes verify signatures and make the HTTP requests, and the leader records each
-// attempt with Tx.ReportDelivery.
+// attempt with ReportDelivery.
 package webhooks
 
 import "github.com/fanfold/fanfold/fsm/kernel"
-
-// Tx adds the operations of this package to a kernel transaction.
-type Tx struct{ *kernel.Tx }
-
-// In returns t as this package's Tx.
-func In(t *kernel.Tx) Tx { return Tx{t} }
 
 // View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }

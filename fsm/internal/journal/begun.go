@@ -9,7 +9,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -20,9 +19,9 @@ import (
 // Journal.Begun. A worker that is killed or cut off sends no report, and its step stays unknown.
 
 // ReleaseTask is worker.ReleaseTask, and also remembers the step that the release has interrupted.
-func ReleaseTask(t *kernel.Tx, c *fsmpb.ReleaseTask) txn.Answer {
+func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	noteBegun(t, c)
-	return worker.ReleaseTask(t.Core(), c)
+	return worker.ReleaseTask(t, c)
 }
 
 // report is a command that ends an attempt without a result.
@@ -34,12 +33,12 @@ type report interface {
 }
 
 // noteBegun stores the step that a report names, and reports whether it did.
-func noteBegun(t *kernel.Tx, c report) bool {
+func noteBegun(t *txn.Tx, c report) bool {
 	step := c.GetBegun()
 	if step == nil || !t.Since(meta.VersionBegunSteps) || !refusal.ValidName(step.Name) {
 		return false
 	}
-	ref, fence, _, l, _ := worker.FindReported(t.Core(), c.GetSession(), c.GetFence(), c.GetTask())
+	ref, fence, _, l, _ := worker.FindReported(t, c.GetSession(), c.GetFence(), c.GetTask())
 	if l == nil {
 		return false
 	}

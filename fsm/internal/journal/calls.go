@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -58,7 +57,7 @@ func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.G
 	case len(scope) == 0:
 		err = errors.New("the tokens of the job's submitter and of the function's worker have no queue in common")
 	default:
-		encoded, err = children.In(f.t).Confine(f.j.Namespace, encoded, scope)
+		encoded, err = children.Confine(f.t, f.j.Namespace, encoded, scope)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -102,24 +101,25 @@ func (f function) createChild(h *job.Journal, c call) error {
 			return err
 		}
 	}
-	all, at := children.In(f.t), f.link(c.number)
+	at := f.link(c.number)
 	e := f.entry(c.number)
-	e.Child, e.Undoable = all.ChildID(f.j, at, "call "+e.Name, e.Occurrence, h.Run, h.CutCalls), g.Compensable()
+	e.Child = children.ChildID(f.t, f.j, at, "call "+e.Name, e.Occurrence, h.Run, h.CutCalls)
+	e.Undoable = g.Compensable()
 	f.put(c.number, e)
 	o := &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(c.Scope)}
 	if f.t.Since(meta.VersionHolds) {
 		o.StartInMs = max(0, asked.StartInMs-(f.t.Now-e.StartedMS)) // it may have been queued
 	}
-	return all.CreateCall(f.j, at, e.Child, graph, input, o)
+	return children.CreateCall(f.t, f.j, at, e.Child, graph, input, o)
 }
 
 // JobSettled gives a function the outcome of its child job c, which has ended and is not being
 // compensated.
-func JobSettled(t *kernel.Tx, c *job.Job) {
+func JobSettled(t *txn.Tx, c *job.Job) {
 	if len(c.Opts.Parent) == 0 {
 		return
 	}
-	j, at := workflow.Parent(t.Core(), c)
+	j, at := workflow.Parent(t, c)
 	if j == nil || !j.Plan.Steps[at.Step].Step.Function() {
 		return
 	}
@@ -139,7 +139,7 @@ func (f function) collect(n uint64, c *job.Job) {
 	if c.State != record.JobSuccess {
 		// The child has compensated itself. If that is stuck, the function's compensation reports it.
 		e.Undoable = c.Plan.Graph.Compensable() && job.AwaitsCompensation(f.t, c.ID)
-		f.finishCall(n, e, job.Value{}, children.In(f.t).CauseOf(c))
+		f.finishCall(n, e, job.Value{}, children.CauseOf(f.t, c))
 		return
 	}
 	e.Undoable = c.NeedsCompensation(f.t) // a task that was called by name may have proved to be a function
@@ -152,14 +152,14 @@ func (f function) collect(n uint64, c *job.Job) {
 }
 
 func (f function) copyResult(n uint64, c *job.Job) (job.Value, error) {
-	doc, err := payload.OutputDoc(f.t.Core(), c)
+	doc, err := payload.OutputDoc(f.t, c)
 	if err != nil {
 		return job.Value{}, err
 	}
 	if h := f.header(); h.Bytes+uint64(len(doc)) > h.MaxBytes() {
 		return job.Value{}, fmt.Errorf("a function can record at most %d MiB", job.MaxJournalBytes>>20)
 	}
-	v, r := payload.NewValue(f.t.Core(), f.j, doc, func() record.JobID {
+	v, r := payload.NewValue(f.t, f.j, doc, func() record.JobID {
 		return job.DerivedID(f.t.Wall, "call", f.link(n).String(), string(c.ID[:]), fmt.Sprint(c.Round))
 	})
 	if r != nil {
@@ -179,10 +179,10 @@ func (f function) finishCall(n uint64, e *job.Entry, v job.Value, failure *fsmpb
 	f.finish(h, n, e, v, failure)
 	f.save(h)
 	if failure != nil {
-		uncertain.CallEnded(f.t.Core(), f.j, f.link(n), h, e, failure)
+		uncertain.CallEnded(f.t, f.j, f.link(n), h, e, failure)
 	}
 	if failure != nil && e.HandledBy != 0 {
-		children.In(f.t).WriteOffCall(f.link(n), failure)
+		children.WriteOffCall(f.t, f.link(n), failure)
 	}
 	if len(h.Queued) > 0 {
 		f.t.SetTimerSoon(record.DutyMany, f.ref)
@@ -197,7 +197,7 @@ func (f function) markHandled(n, by uint64) {
 	if e := f.entry(n); e.Kind == job.EntryCall && e.Err != nil && e.HandledBy == 0 {
 		e.HandledBy = by
 		f.put(n, e)
-		children.In(f.t).WriteOffCall(f.link(n), e.Err)
+		children.WriteOffCall(f.t, f.link(n), e.Err)
 	}
 }
 
@@ -224,17 +224,17 @@ func (f function) cancelCall(n, length uint64) {
 }
 
 func (f function) cancelChild(n uint64, reason string) {
-	if c := workflow.Child(f.t.Core(), f.link(n)); c != nil && !c.State.Ended() {
+	if c := workflow.Child(f.t, f.link(n)); c != nil && !c.State.Ended() {
 		id := c.ID
-		manage.CancelJob(f.t.Core(), &fsmpb.CancelJob{Job: id[:], Reason: reason})
+		manage.CancelJob(f.t, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
 }
 
 // StepEnded cancels the running calls of a function that has returned, failed or was canceled.
-func StepEnded(t *kernel.Tx, j *job.Job, i uint32) { function{t, j, j.Ref(i)}.stop() }
+func StepEnded(t *txn.Tx, j *job.Job, i uint32) { function{t, j, j.Ref(i)}.stop() }
 
 // JobEnded calls StepEnded for each function of a job.
-func JobEnded(t *kernel.Tx, j *job.Job) { each(t, j, function.stop) }
+func JobEnded(t *txn.Tx, j *job.Job) { each(t, j, function.stop) }
 
 func (f function) stop() {
 	h := f.header()
@@ -262,21 +262,21 @@ func (f function) resumeCalls(calls []uint64) {
 }
 
 func (f function) resumeCall(n uint64) {
-	c := workflow.Child(f.t.Core(), f.link(n))
+	c := workflow.Child(f.t, f.link(n))
 	switch {
 	case c == nil:
 		f.finishCall(n, f.entry(n), job.Value{}, callError(errors.New("its child job was purged")))
 	case !c.State.Ended():
 	case f.canceledAfterSuccess(f.entry(n), c):
 		f.finishCompensated(n, f.entry(n), c)
-	case c.State == record.JobSuccess && !workflow.Compensated(f.t.Core(), c):
+	case c.State == record.JobSuccess && !workflow.Compensated(f.t, c):
 		f.collect(n, c)
 	case f.entry(n).HandledBy != 0: // the function has canceled it
 		if !job.Unsettled(f.t, c.ID) {
-			f.finishCall(n, f.entry(n), job.Value{}, children.In(f.t).CauseOf(c))
+			f.finishCall(n, f.entry(n), job.Value{}, children.CauseOf(f.t, c))
 		}
 	default:
-		if r := manage.Reopen(f.t.Core(), c); r != nil {
+		if r := manage.Reopen(f.t, c); r != nil {
 			f.finishCall(n, f.entry(n), job.Value{}, callError(r))
 		}
 	}

@@ -26,7 +26,7 @@ func (f function) compensateCall(n uint64) {
 	if e.Kind != job.EntryCall || !e.Finished() || e.Err != nil || !e.Undoable {
 		return
 	}
-	child := workflow.Child(f.t.Core(), f.link(n))
+	child := workflow.Child(f.t, f.link(n))
 	if child == nil { // it was purged, so the worker can only warn
 		e.Undoable = false
 		h.Undoable--
@@ -44,7 +44,7 @@ func (f function) compensateCall(n uint64) {
 	h.Running = slices.Insert(h.Running, at, n)
 	f.put(n, e)
 	f.save(h)
-	undo.In(f.t).RevertCall(child)
+	undo.RevertCall(f.t, child)
 	f.finishCompensated(n, e, child)
 }
 

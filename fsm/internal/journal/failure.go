@@ -12,23 +12,22 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // FailTask is worker.FailTask, except that the last failure of a function's step does not kill the
 // task. The error is recorded, and the function runs again to handle it. The report may also hold
 // the function.
-func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
+func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	inStep := noteBegun(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
 	waits := (c.Snooze || c.RateLimitedMs > 0) && !holds && t.Since(meta.VersionHolds)
 	if c.Step == nil && !holds && !waits || !t.Since(meta.VersionFunctions) {
-		return worker.FailTask(t.Core(), c)
+		return worker.FailTask(t, c)
 	}
-	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
+	ref, fence, s, l, _ := worker.FindReported(t, c.Session, c.Fence, c.Task)
 	if l == nil || l.Revoked {
-		return worker.FailTask(t.Core(), c)
+		return worker.FailTask(t, c)
 	}
 	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
 	if waits {
@@ -37,22 +36,22 @@ func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 				a.save(h)
 			}
 		}
-		return worker.FailTask(t.Core(), c)
+		return worker.FailTask(t, c)
 	}
 	catch := func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) }
 	if !t.Since(meta.VersionHolds) {
-		return worker.FailOrCatch(t.Core(), c, nil, catch)
+		return worker.FailOrCatch(t, c, nil, catch)
 	}
 	h := a.header()
 	if !a.j.Plan.Steps[ref.Step].Plain() || a.promote(h) != nil { // it can never have a journal
 		if holds {
 			c = &fsmpb.FailTask{Session: c.Session, Fence: c.Fence, Task: c.Task, Error: c.Error, Permanent: true}
 		}
-		return worker.FailTask(t.Core(), c)
+		return worker.FailTask(t, c)
 	}
 	h.ID = cmp.Or(h.ID, fence.Index)
 	if holds {
-		a.hold(h, c.HeldAt, worker.TruncateError(t.Core(), c.Error).Message, inStep)
+		a.hold(h, c.HeldAt, worker.TruncateError(t, c.Error).Message, inStep)
 		return txn.Answer{Job: ref.Job, State: a.j.State}
 	}
 	return a.failStep(h, c, catch)
@@ -66,13 +65,13 @@ func (a attempt) failStep(h *job.Journal, c *fsmpb.FailTask, catch func(*fsmpb.E
 	}
 	var policy *dag.Retry
 	h.Failing.MaxAttempts = 0
-	if own, err := worker.ParseOptions(t.Core(), step.Retry); err == nil && !own.Retry.IsZero() {
+	if own, err := worker.ParseOptions(t, step.Retry); err == nil && !own.Retry.IsZero() {
 		policy = new(own.Retry.WithDefaults())
 		tk.FirstLeaseMS, h.Failing.MaxAttempts = h.Failing.SinceMS, policy.MaxAttempts
 	}
 	a.unlist(h)
 	a.save(h)
-	answer := worker.FailOrCatch(t.Core(), c, policy, catch)
+	answer := worker.FailOrCatch(t, c, policy, catch)
 	if policy != nil && tk.State == record.TaskRetry {
 		tk.FirstLeaseMS = 0 // the function's own deadline must not expire in the queue
 	}
@@ -101,16 +100,16 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 		h.ID = a.fence.Index
 	}
 	a.append(h, w.entries[0])
-	uncertain.StepFailed(a.t.Core(), a.j, a.ref, h, h.Count, w.entries[0])
+	uncertain.StepFailed(a.t, a.j, a.ref, h, h.Count, w.entries[0])
 	for _, n := range rec.Handles {
 		a.markHandled(n, h.Count)
 	}
 	h.Awaited = []uint64{h.Count} // so that the next grant brings the entry
 	a.save(h)
 	tk := a.task()
-	lease.KeepPlace(a.t.Core(), a.j, a.ref.Step)
+	lease.KeepPlace(a.t, a.j, a.ref.Step)
 	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
-	lease.MakePending(a.t.Core(), a.j, a.ref, tk)
+	lease.MakePending(a.t, a.j, a.ref, tk)
 	return true
 }
 
@@ -123,7 +122,7 @@ func (a attempt) noteRejection(h *job.Journal, e *job.Entry) {
 	}
 	tk := a.task()
 	if h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0 || !uncertain.Rejects(e.Err) {
-		uncertain.StepFailed(a.t.Core(), a.j, a.ref, h, h.Count+1, e)
+		uncertain.StepFailed(a.t, a.j, a.ref, h, h.Count+1, e)
 	}
 }
 
@@ -136,7 +135,7 @@ func (a attempt) noteLateCompensation(h *job.Journal, e *job.Entry, rec *fsmpb.J
 	if len(rec.Cases) == 1 && inRange([]uint64{rec.Cases[0].GetEntry()}, h.Count) {
 		n := rec.Cases[0].Entry
 		h.CompensatesLate = true
-		uncertain.StepMissed(a.t.Core(), a.j, a.link(n), h, a.entry(n))
+		uncertain.StepMissed(a.t, a.j, a.link(n), h, a.entry(n))
 	}
 	if e.Undoes == 0 {
 		return
@@ -145,6 +144,6 @@ func (a attempt) noteLateCompensation(h *job.Journal, e *job.Entry, rec *fsmpb.J
 	hasOwn := e.Undoes > 1 && a.entry(e.Undoes-1).Kind == job.EntryCompensation
 	if h.CompensatesLate || !hasOwn {
 		h.CompensatesLate = true
-		uncertain.CompensationRegistered(a.t.Core(), a.j, a.link(e.Undoes))
+		uncertain.CompensationRegistered(a.t, a.j, a.link(e.Undoes))
 	}
 }

@@ -9,15 +9,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // RetryJob is manage.RetryJob, and can also remove a journal's entries from a given one on. The
 // steps keep their idempotency keys, because a failed one may have had its effect.
-func RetryJob(t *kernel.Tx, c *fsmpb.RetryJob) txn.Answer {
+func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	if c.From == nil || !t.Since(meta.VersionRerunFromEntry) {
-		return manage.RetryJob(t.Core(), c)
+		return manage.RetryJob(t, c)
 	}
 	j := t.Lookup(c.Job)
 	if j != nil && t.Since(meta.VersionRewind) {
@@ -27,9 +26,9 @@ func RetryJob(t *kernel.Tx, c *fsmpb.RetryJob) txn.Answer {
 }
 
 // retryFromV7 is RetryJob before meta.VersionRewind. j may be nil.
-func retryFromV7(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
+func retryFromV7(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	if j == nil || j.MayRetry() != nil {
-		return manage.RetryJob(t.Core(), c)
+		return manage.RetryJob(t, c)
 	}
 	i, h, r := j.FindCut(t, j.Plan.Graph, c.From)
 	if r == nil {
@@ -42,14 +41,14 @@ func retryFromV7(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	if keep < h.Count && f.resumable(keep+1) {
 		keep++
 	}
-	a := manage.RetryJob(t.Core(), c)
+	a := manage.RetryJob(t, c)
 	if a.Refusal == nil && keep < h.Count {
 		h = f.header()
 		t.TallyOut(j)
 		f.truncate(h, keep, true)
 		f.reopen(h)
 		t.TallyIn(j)
-		payload.DropCheckpoints(t.Core(), f.ref, f.task())
+		payload.DropCheckpoints(t, f.ref, f.task())
 	}
 	return a
 }
@@ -57,11 +56,11 @@ func retryFromV7(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 // resumable reports whether entry n is a failed call whose child job can keep what it has done.
 func (f function) resumable(n uint64) bool {
 	e := f.entry(n)
-	return e.Kind == job.EntryCall && e.Err != nil && e.HandledBy != n && workflow.Child(f.t.Core(), f.link(n)) != nil
+	return e.Kind == job.EntryCall && e.Err != nil && e.HandledBy != n && workflow.Child(f.t, f.link(n)) != nil
 }
 
 // MayFork rejects a fork from an entry if the journal is no longer the one that View.Fork has checked.
-func MayFork(t *kernel.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refusal {
+func MayFork(t *txn.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refusal {
 	if o.ForkFrom == nil || !t.Since(meta.VersionRerunFromEntry) {
 		return nil
 	}
@@ -77,7 +76,7 @@ func MayFork(t *kernel.Tx, namespace string, o *fsmpb.JobOptions) *refusal.Refus
 }
 
 // JobCreated gives a fork the entries that it takes over. Precondition: MayFork has accepted it.
-func JobCreated(t *kernel.Tx, j *job.Job) {
+func JobCreated(t *txn.Tx, j *job.Job) {
 	cut := j.Opts.ForkFrom
 	if cut == nil || !t.Since(meta.VersionRerunFromEntry) {
 		return
@@ -98,7 +97,7 @@ func JobCreated(t *kernel.Tx, j *job.Job) {
 			doc, err := job.ReadAll(t.SourceFor(old, t).Value(e.Value))
 			record.Must(err)
 			var r *refusal.Refusal
-			e.Value, r = payload.NewValue(t.Core(), j, doc, func() record.JobID { return job.DerivedID(t.Wall, "fork", to.link(n).String()) })
+			e.Value, r = payload.NewValue(t, j, doc, func() record.JobID { return job.DerivedID(t.Wall, "fork", to.link(n).String()) })
 			if r != nil {
 				record.Must(r)
 			}

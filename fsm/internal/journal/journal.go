@@ -5,19 +5,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // function is a step that runs a durable function, within a transaction.
 type function struct {
-	t   *kernel.Tx
+	t   *txn.Tx
 	j   *job.Job
 	ref record.TaskRef
 }
 
 // each calls do for the steps of a job that are functions.
-func each(t *kernel.Tx, j *job.Job, do func(function)) {
+func each(t *txn.Tx, j *job.Job, do func(function)) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		do(function{t, j, j.Ref(uint32(i))})
 	}
@@ -60,7 +59,7 @@ func (f function) append(h *job.Journal, e *job.Entry) {
 	h.Failing = nil
 	h.Begun = nil
 	h.Bytes += e.Size()
-	payload.Claim(f.t.Core(), e.Value, f.j)
+	payload.Claim(f.t, e.Value, f.j)
 	f.t.Charge(f.j, e.Size())
 	f.put(h.Count, e)
 }
@@ -70,7 +69,7 @@ func (f function) finish(h *job.Journal, n uint64, e *job.Entry, v job.Value, fa
 	before := e.Size()
 	e.Value, e.Err, e.FinishedMS = v, failure, f.t.Now
 	h.Bytes += e.Size() - before
-	payload.Claim(f.t.Core(), v, f.j)
+	payload.Claim(f.t, v, f.j)
 	f.t.Charge(f.j, e.Size()-before)
 	f.put(n, e)
 }

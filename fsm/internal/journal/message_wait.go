@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -34,11 +33,11 @@ const (
 
 // FailOrWait is FailTask, and also handles the report that a message has met a limit. If waiting is
 // of no use, that is a failed attempt of the message's step.
-func FailOrWait(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
+func FailOrWait(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	if !c.Snooze || c.Error.GetType() != errorMessageWaits || !t.Since(meta.VersionMessages) {
 		return FailTask(t, c)
 	}
-	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
+	ref, fence, s, l, _ := worker.FindReported(t, c.Session, c.Fence, c.Task)
 	if l == nil || l.Revoked {
 		return FailTask(t, c)
 	}
@@ -47,7 +46,7 @@ func FailOrWait(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 	if !a.j.Plan.Steps[ref.Step].Plain() || a.promote(h) != nil { // it can never have a journal
 		return FailTask(t, c)
 	}
-	cause := worker.TruncateError(t.Core(), c.Error)
+	cause := worker.TruncateError(t, c.Error)
 	inbox, timeoutMS := parseLimit(cause.Details)
 	wait := &job.MessageWait{Reason: cause.Message, Inbox: inbox, SinceMS: t.Now}
 	if before := h.Messages.Wait; before != nil {
@@ -71,7 +70,7 @@ func FailOrWait(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 	a.save(h)
 	a.end()
 	a.task().Crashes = 0 // a long wait must not add up the losses of unrelated workers
-	lease.EnterRetry(t.Core(), a.j, ref, a.task(), wait.DueMS)
+	lease.EnterRetry(t, a.j, ref, a.task(), wait.DueMS)
 	return txn.Answer{Job: ref.Job, State: a.j.State}
 }
 
@@ -132,7 +131,7 @@ func (f function) awaitedJobs(j *job.Job) (all []record.JobID) {
 // could end, so the quota would never have room. Each sender may therefore exceed the quota by one
 // job at a time, as with calls. A job that it has started and that is itself waiting does not count
 // as that one, because it may be waiting for its sender.
-func QuotaExemption(t *kernel.Tx, namespace string, o *fsmpb.JobOptions) (use func(record.JobID)) {
+func QuotaExemption(t *txn.Tx, namespace string, o *fsmpb.JobOptions) (use func(record.JobID)) {
 	if len(o.WaitingSender) == 0 || !t.Since(meta.VersionMessages) {
 		return nil
 	}
@@ -155,7 +154,7 @@ func QuotaExemption(t *kernel.Tx, namespace string, o *fsmpb.JobOptions) (use fu
 }
 
 // endsByItself reports whether j, which may be nil, is unfinished and waits for no other job.
-func endsByItself(t *kernel.Tx, j *job.Job) bool {
+func endsByItself(t *txn.Tx, j *job.Job) bool {
 	if j == nil || j.State.Ended() {
 		return false
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -76,7 +75,7 @@ func (a attempt) hold(h *job.Journal, entry uint64, reason string, inStep bool) 
 	if x.InStep {
 		delay = dag.MaxDurationMS
 	}
-	lease.EnterRetry(t.Core(), a.j, a.ref, a.task(), t.Now+delay)
+	lease.EnterRetry(t, a.j, a.ref, a.task(), t.Now+delay)
 }
 
 // offerUnexpected handles a suspended function whose job has buffered signals that it does not wait
@@ -84,7 +83,7 @@ func (a attempt) hold(h *job.Journal, entry uint64, reason string, inStep bool) 
 // until the newest worker has run it. The result is the time of the next dispatch, or 0 if none is
 // needed.
 func (f function) offerUnexpected(h *job.Journal) (due int64) {
-	if e := f.soleAwaited(h); e == nil || !f.mayGainCases(h, e) || !signals.In(f.t).HasBuffered(f.j) {
+	if e := f.soleAwaited(h); e == nil || !f.mayGainCases(h, e) || !signals.HasBuffered(f.t, f.j) {
 		return 0
 	}
 	if due = meta.SeqTimeMS(f.task().Seq) + offerDelayMS<<h.Offers; due > f.t.Now {
@@ -101,20 +100,20 @@ func (f function) offerUnexpected(h *job.Journal) (due int64) {
 }
 
 // OpenSession is worker.OpenSession, and also offers the listed functions to the new worker.
-func OpenSession(t *kernel.Tx, c *fsmpb.OpenSession) txn.Answer {
-	a := worker.OpenSession(t.Core(), c)
+func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
+	a := worker.OpenSession(t, c)
 	startPasses(t, t.M.Session(a.Session), job.OfferHeld)
 	return a
 }
 
 // CloseSession is worker.CloseSession, after which another worker may be the newest.
-func CloseSession(t *kernel.Tx, c *fsmpb.CloseSession) txn.Answer {
+func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	startPasses(t, t.M.Session(c.Session), job.OfferUnexpected)
-	return worker.CloseSession(t.Core(), c)
+	return worker.CloseSession(t, c)
 }
 
 // startPasses starts a pass over the functions of a session, in the lists from the given one on.
-func startPasses(t *kernel.Tx, s *dispatch.Session, from byte) {
+func startPasses(t *txn.Tx, s *dispatch.Session, from byte) {
 	if s == nil || !t.Since(meta.VersionHolds) {
 		return
 	}
@@ -133,14 +132,14 @@ func startPasses(t *kernel.Tx, s *dispatch.Session, from byte) {
 	}
 }
 
-func continuePass(t *kernel.Tx, due int64, at record.TaskRef) {
+func continuePass(t *txn.Tx, due int64, at record.TaskRef) {
 	if t.Get(record.KeyTimer(due, record.DutyOffer, at)) == nil {
 		t.SetTimer(due, record.DutyOffer, at)
 	}
 }
 
 // FireOffers continues a pass over a list; record.DutyOffer describes its position.
-func FireOffers(t *kernel.Tx, at record.TaskRef) {
+func FireOffers(t *txn.Tx, at record.TaskRef) {
 	list := byte(at.Shard)
 	prefix := job.KeyOffers(list, at.Step)
 	var page []record.TaskRef
@@ -157,7 +156,7 @@ func FireOffers(t *kernel.Tx, at record.TaskRef) {
 			t.SetTimerSoon(record.DutyMany, ref)
 		case j.Steps[ref.Step].State == record.TaskRetry && function{t, j, ref}.aimAtNewWorker():
 			t.ClearTimer(j.Steps[ref.Step].Due, record.DutyTask, ref)
-			lease.FireRetry(t.Core(), ref)
+			lease.FireRetry(t, ref)
 		}
 		at.Job = ref.Job
 	}

@@ -36,7 +36,7 @@ func (f function) promote(h *job.Journal) *refusal.Refusal {
 		all = append(all, newGraph{f.j, f.j.Plan.Graph.WithFunction(dag.StepID(f.ref.Step))})
 	}
 	for child := f.j; ; {
-		parent := workflow.AttachedParent(t.Core(), child)
+		parent := workflow.AttachedParent(t, child)
 		if parent == nil || parent.Plan.Steps[child.Opts.ParentStep].Step.Compensable() {
 			break
 		}
@@ -61,7 +61,7 @@ func (f function) promote(h *job.Journal) *refusal.Refusal {
 		t.SpendSteps(g.j)
 		t.Refer(hash, g.encoded)
 		t.Unrefer(g.j.Graph)
-		g.j.Graph, g.j.Plan, g.j.Dirty = hash, t.Tx.M.PlanOf(t, hash, g.j.Namespace), true
+		g.j.Graph, g.j.Plan, g.j.Dirty = hash, t.M.PlanOf(t, hash, g.j.Namespace), true
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (f function) admitCalls(h *job.Journal, calls []call) (queued bool) {
 	started := uint64(len(h.Running) - len(h.Queued) - len(calls))
 	queued = len(h.Queued) > 0
 	for _, c := range calls {
-		queued = queued || f.t.Since(meta.VersionAccounts) && !children.In(f.t).MayStart(f.j, started)
+		queued = queued || f.t.Since(meta.VersionAccounts) && !children.MayStart(f.t, f.j, started)
 		if queued {
 			f.enqueue(c)
 		} else {
@@ -42,7 +42,7 @@ func (f function) enqueue(c call) {
 	h, e := f.header(), f.entry(c.number)
 	e.Queued = &c.QueuedCall
 	h.Queued, h.QueuedBytes = append(h.Queued, c.number), h.QueuedBytes+c.Size()
-	payload.Claim(f.t.Core(), c.Input, f.j)
+	payload.Claim(f.t, c.Input, f.j)
 	f.t.Resize(f.j, int64(c.Size()))
 	f.put(c.number, e)
 	f.save(h)
@@ -63,7 +63,7 @@ func (f function) dequeue(n uint64, e *job.Entry) call {
 func (f function) startQueued() {
 	for h := f.header(); len(h.Queued) > 0 && !h.Stopped && f.j.State != record.JobPaused; h = f.header() {
 		n, unfinished := f.nextQueued(h)
-		if !children.In(f.t).MayStart(f.j, unfinished) {
+		if !children.MayStart(f.t, f.j, unfinished) {
 			f.lookAgainLater()
 			return
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -26,15 +25,15 @@ func (f function) continueAsNew(input job.Value) {
 	f.t.TallyOut(f.j)
 	f.truncate(h, 0, false)
 	f.t.TallyIn(f.j)
-	signals.In(f.t).FunctionContinued(f.j)
-	stream.RunEnded(f.t.Core(), f.j)
+	signals.FunctionContinued(f.t, f.j)
+	stream.RunEnded(f.t, f.j)
 	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1, Strict: h.Strict}
 	f.append(h, &job.Entry{Kind: job.EntryInput, Name: "input", Occurrence: 1, StartedMS: f.t.Now, FinishedMS: f.t.Now, Value: input})
 	f.save(h)
 	tk := f.task()
 	tk.Attempts, tk.Crashes = 0, 0
-	payload.DropCheckpoints(f.t.Core(), f.ref, tk)
-	lease.MakePending(f.t.Core(), f.j, f.ref, tk)
+	payload.DropCheckpoints(f.t, f.ref, tk)
+	lease.MakePending(f.t, f.j, f.ref, tk)
 }
 
 // truncate removes the entries after the first keep, and reports whether they have consumed a
@@ -71,8 +70,8 @@ func (f function) soleReceiver() bool {
 // the budget. A timer then continues.
 func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (consumed bool) {
 	f.j.Dirty = true
-	for before := f.t.Core().Cost; h.Leftover > 0; h.Leftover-- {
-		if f.t.Core().Cost-before >= budget {
+	for before := f.t.Cost; h.Leftover > 0; h.Leftover-- {
+		if f.t.Cost-before >= budget {
 			f.t.SetTimerSoon(record.DutyMany, f.ref)
 			break
 		}
@@ -80,7 +79,7 @@ func (f function) deleteLeftover(h *job.Journal, putBack bool, budget int) (cons
 		e := f.entry(n)
 		consumed = consumed || e.Signal() != ""
 		if name := e.Signal(); name != "" && putBack {
-			signals.In(f.t).PutBackFrom(f.j, name, e)
+			signals.PutBackFrom(f.t, f.j, name, e)
 		}
 		if e.Kind == job.EntryCall {
 			f.t.Del(record.KeyChild(f.link(n)))
@@ -110,7 +109,7 @@ func (f function) continueCut(h *job.Journal) {
 
 func (f function) dropBlob(v job.Value) {
 	if b := v.Blob; b != nil {
-		payload.DropBlob(f.t.Core(), b.ID)
+		payload.DropBlob(f.t, b.ID)
 		f.t.Del(record.KeyOwned(f.j.ID, b.ID))
 		f.j.Blobs, f.j.Dirty = f.j.Blobs-1, true
 	}
@@ -131,7 +130,7 @@ func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
 
 // RunEnded deletes the journals of a job whose graph continues as new. It reports whether a
 // function has consumed a signal.
-func RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
+func RunEnded(t *txn.Tx, j *job.Job) (consumed bool) {
 	each(t, j, func(f function) {
 		consumed = f.truncate(f.header(), 0, false) || consumed
 		t.Del(job.KeyJournal(f.ref))
@@ -142,7 +141,7 @@ func RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
 // Rerun prepares the journal of step i for a retry of its job. It removes what was compensated, with
 // all later entries, and forgets the failures that the function has not gone on from, so that they
 // are tried again. Its next write retries the calls among them.
-func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
+func Rerun(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	f := function{t, j, j.Ref(i)}
 	h := f.header()
 	if h.ID == 0 {
@@ -182,8 +181,8 @@ func (f function) reopen(h *job.Journal) {
 // uncompensated returns how many entries come before the first one whose effect was compensated.
 func (f function) uncompensated(h *job.Journal) (keep uint64) {
 	return h.Uncompensated(f.entry, func(n uint64) bool {
-		c := workflow.Child(f.t.Core(), f.link(n))
-		return c == nil || workflow.Compensated(f.t.Core(), c)
+		c := workflow.Child(f.t, f.link(n))
+		return c == nil || workflow.Compensated(f.t, c)
 	})
 }
 
@@ -196,12 +195,12 @@ func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 		return
 	}
 	e.HandledBy = 0
-	if c := workflow.Child(f.t.Core(), f.link(n)); c != nil && e.Err != nil {
+	if c := workflow.Child(f.t, f.link(n)); c != nil && e.Err != nil {
 		f.dropOutcome(h, e)
 		h.Begun = nil // the function may have begun that step because of this failure
 		e.Undoable = c.Plan.Graph.Compensable()
 		h.Running = append(h.Running, n)
-		children.In(f.t).WriteOffCall(f.link(n), nil)
+		children.WriteOffCall(f.t, f.link(n), nil)
 	}
 	f.put(n, e)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/stream"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/undo"
 )
@@ -22,10 +21,10 @@ import (
 // The journal of a job that has ended is not cut at once, because Rerun must first see which of its
 // entries were compensated. Journal.RewindTo keeps the request, and FinishRewind makes the cut when
 // the job is reopened. For a called function, that is when its parent has reached the call again.
-func rewind(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
+func rewind(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 	plan, r := manage.PlanRewind(t, j, c.From)
 	if r == nil && plan.Root != nil {
-		r = manage.MayRetry(t.Core(), plan.Root)
+		r = manage.MayRetry(t, plan.Root)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
@@ -41,11 +40,11 @@ func rewind(t *kernel.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 		h.RewindTo = cut.Keep + 1
 		f.save(h)
 	}
-	return manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: plan.Root.ID[:]})
+	return manage.RetryJob(t, &fsmpb.RetryJob{Job: plan.Root.ID[:]})
 }
 
 // FinishRewind follows Rerun, and makes the cut that a rewind has asked for.
-func FinishRewind(t *kernel.Tx, j *job.Job, i uint32) {
+func FinishRewind(t *txn.Tx, j *job.Job, i uint32) {
 	if !t.Since(meta.VersionRewind) {
 		return
 	}
@@ -64,7 +63,7 @@ func (f function) cut(h *job.Journal, keep uint64) {
 	h.RewindTo = 0
 	h.Begun = nil
 	h.Failing = nil
-	payload.DropCheckpoints(f.t.Core(), f.ref, f.task())
+	payload.DropCheckpoints(f.t, f.ref, f.task())
 }
 
 // rewindUnfinished cuts the journal of a function that is in RETRY or PENDING. Its job does not end
@@ -73,7 +72,7 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 	var removed []*job.Job
 	for n := h.Count; n > cut.Keep; n-- {
 		f.t.Spend(txn.KeyCost)
-		if child := workflow.Child(f.t.Core(), f.link(n)); child != nil {
+		if child := workflow.Child(f.t, f.link(n)); child != nil {
 			removed = append(removed, child)
 			if !child.State.Ended() || child.NeedsCompensation(f.t) {
 				h.Discarded = append(h.Discarded, child.ID)
@@ -97,10 +96,10 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 	h.AwaitsRoom = false
 	f.unlist(h)
 	f.save(h)
-	stream.Rewound(f.t.Core(), f.j, f.ref.Step)
+	stream.Rewound(f.t, f.j, f.ref.Step)
 	f.restart()
 	for _, child := range removed {
-		undo.In(f.t).DiscardCall(child)
+		undo.DiscardCall(f.t, child)
 	}
 	f.resumeCalls(reopened)
 }
@@ -112,11 +111,11 @@ func (f function) restart() {
 	if tk.State == record.TaskRetry {
 		f.t.ClearTimer(tk.Due, record.DutyTask, f.ref)
 		tk.FirstLeaseMS = 0
-		lease.FireRetry(f.t.Core(), f.ref)
+		lease.FireRetry(f.t, f.ref)
 		return
 	}
-	lease.DequeueTask(f.t.Core(), f.j, f.ref, tk) // its timer may be that of the retry deadline
+	lease.DequeueTask(f.t, f.j, f.ref, tk) // its timer may be that of the retry deadline
 	tk.FirstLeaseMS = 0
-	lease.EnqueueTask(f.t.Core(), f.j, f.ref, tk)
+	lease.EnqueueTask(f.t, f.j, f.ref, tk)
 	f.j.Touch(f.ref.Step)
 }

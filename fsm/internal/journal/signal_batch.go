@@ -27,7 +27,7 @@ func (a attempt) matchSignals(c *fsmpb.WriteJournal, w *checkedWrite) *refusal.R
 	if a.j.State == record.JobPaused {
 		return a.requeue(pausedMessage)
 	}
-	buffered := signals.In(a.t).PeekNames(a.j, last)
+	buffered := signals.PeekNames(a.t, a.j, last)
 	w.received = make([]string, len(c.Records))
 	for i, rec := range c.Records {
 		if rec.SignalOrder == 0 {
@@ -50,6 +50,6 @@ func (f function) finishWithSignal(e *job.Entry, name string) {
 		e.Winner = uint64(slices.Index(e.Cases, won))
 		e.Cases = []job.Case{won}
 	}
-	e.Value.Inline = signals.In(f.t).TakeFor(f.j, name, e)
+	e.Value.Inline = signals.TakeFor(f.t, f.j, name, e)
 	e.FinishedMS = f.t.Now
 }

@@ -106,7 +106,7 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 			e.TookMS = duration(rec.TookMs)
 		}
 		if rec.Error != nil {
-			e.Err = worker.TruncateError(f.t.Core(), rec.Error)
+			e.Err = worker.TruncateError(f.t, rec.Error)
 		} else {
 			e.Value, r = f.checkValue(w, rec.Value)
 		}
@@ -156,7 +156,7 @@ func (f function) acceptsKind(kind uint32) bool {
 
 // checkValue accepts each blob only once, because it is deleted with the entry that has it.
 func (f function) checkValue(w *checkedWrite, p *fsmpb.Value) (job.Value, *refusal.Refusal) {
-	v, r := payload.CheckValue(f.t.Core(), p, record.JobID{})
+	v, r := payload.CheckValue(f.t, p, record.JobID{})
 	if r != nil || v.Blob == nil {
 		return v, r
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -35,7 +35,7 @@ func (f function) suspend(await []uint64) {
 
 // Advance lets a suspended function continue if it can: a signal has arrived, or its job was
 // resumed. It also does the function's deferred work. It reports whether ref is a function's step.
-func Advance(t *kernel.Tx, ref record.TaskRef) bool {
+func Advance(t *txn.Tx, ref record.TaskRef) bool {
 	j := t.Job(ref.Job)
 	if j == nil || int(ref.Step) >= len(j.Steps) || !j.Plan.Steps[ref.Step].Step.Function() {
 		return false
@@ -54,12 +54,12 @@ func Advance(t *kernel.Tx, ref record.TaskRef) bool {
 }
 
 // FireDue handles the timer of a waiting step, and reports whether that is a function.
-func FireDue(t *kernel.Tx, ref record.TaskRef) bool {
+func FireDue(t *txn.Tx, ref record.TaskRef) bool {
 	j := t.Job(ref.Job)
 	if !j.Plan.Steps[ref.Step].Step.Function() {
 		return false
 	}
-	workflow.WaitTimedOut(t.Core(), j, ref.Step)
+	workflow.WaitTimedOut(t, j, ref.Step)
 	return Advance(t, ref)
 }
 
@@ -94,14 +94,14 @@ func (f function) advance(h *job.Journal) {
 	if waits && due == tk.Due {
 		return
 	}
-	lease.ClearWaitTimeout(f.t.Core(), f.ref, tk)
+	lease.ClearWaitTimeout(f.t, f.ref, tk)
 	f.j.Touch(f.ref.Step)
 	if !waits {
 		if f.j.Steps[f.ref.Step].Place.Exists() && !f.resumedByCalls(h) {
 			f.j.SetPlace(f.ref.Step, job.Place{})
 		}
 		tk.Seq = 0
-		lease.MakePending(f.t.Core(), f.j, f.ref, tk)
+		lease.MakePending(f.t, f.j, f.ref, tk)
 	} else if due > 0 {
 		tk.Due = due
 		f.t.SetTimer(due, record.DutyLate, f.ref)
@@ -133,7 +133,7 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 		return true, 0
 	case e.Kind == job.EntryFirst:
 		return f.decide(h, n, e)
-	case e.Kind == job.EntrySignal && signals.In(f.t).Oldest(f.j, e.Name) != 0:
+	case e.Kind == job.EntrySignal && signals.Oldest(f.t, f.j, e.Name) != 0:
 		f.receive(h, n, e, e.Name)
 	case e.Kind == job.EntryReply && f.takeReply(h, n, e):
 	case e.DueMS == 0 || e.DueMS > f.t.Now:
@@ -157,7 +157,7 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 
 // receive finishes an entry with the oldest signal of a name. Precondition: there is one.
 func (f function) receive(h *job.Journal, n uint64, e *job.Entry, name string) {
-	doc := signals.In(f.t).TakeFor(f.j, name, e)
+	doc := signals.TakeFor(f.t, f.j, name, e)
 	f.finish(h, n, e, job.Value{Inline: doc}, nil)
 }
 
@@ -171,7 +171,7 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 		isQuestion := false
 		switch {
 		case c.Signal != "":
-			seq = signals.In(f.t).Oldest(f.j, c.Signal)
+			seq = signals.Oldest(f.t, f.j, c.Signal)
 		case h.Runs(c.Entry):
 		default:
 			other := f.entry(c.Entry)
@@ -254,7 +254,7 @@ func (f function) mayGainCases(h *job.Journal, e *job.Entry) bool {
 // takeReply finishes an entry of the kind job.EntryReply, and reports whether its request has an
 // outcome.
 func (f function) takeReply(h *job.Journal, n uint64, e *job.Entry) bool {
-	q := signals.In(f.t).AwaitRequest(f.j, f.ref, e.Request)
+	q := signals.AwaitRequest(f.t, f.j, f.ref, e.Request)
 	if q != nil && e.Child != q.Job {
 		e.Child = q.Job
 		f.put(n, e)

@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -37,18 +36,18 @@ type attempt struct {
 // TOO_LARGE, NOT_FOUND (a blob), OVERLOADED (a disk pause prevents calls, or a cut is in progress).
 //
 // If repeated: it is acknowledged as Duplicate, or refused as STALE if it has ended the lease.
-func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
-	if r := txn.RequireVersion(t.Core(), meta.VersionFunctions, "durable functions need"); r != nil {
+func Write(t *txn.Tx, c *fsmpb.WriteJournal) txn.Answer {
+	if r := txn.RequireVersion(t, meta.VersionFunctions, "durable functions need"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	ref, fence, s, l, refused := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refused := worker.FindReported(t, c.Session, c.Fence, c.Task)
 	switch {
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil:
-		return worker.RejectStale(t.Core(), ref, fence)
+		return worker.RejectStale(t, ref, fence)
 	case l.Revoked:
-		return worker.RejectRevoked(t.Core(), ref, fence, l)
+		return worker.RejectRevoked(t, ref, fence, l)
 	}
 	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
 	h := a.header()
@@ -86,7 +85,7 @@ func (a attempt) mayCall() *refusal.Refusal {
 	switch {
 	case a.j.State == record.JobPaused:
 		return a.requeue(pausedMessage)
-	case !children.In(a.t).MayStart(a.j, 0):
+	case !children.MayStart(a.t, a.j, 0):
 		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
 	}
 	return nil
@@ -96,7 +95,7 @@ func (a attempt) mayCall() *refusal.Refusal {
 // worker. message is a format with one %s, for the job's ID.
 func (a attempt) requeue(message string) *refusal.Refusal {
 	a.end()
-	lease.MakePending(a.t.Core(), a.j, a.ref, a.task())
+	lease.MakePending(a.t, a.j, a.ref, a.task())
 	return refusal.New(refusal.CodeStale, message, a.j.ID)
 }
 
@@ -135,13 +134,13 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	}
 	if c.StepTimeoutMs > 0 && a.lease.LimitMS > 0 && a.t.Since(meta.VersionHolds) {
 		own := dag.Options{TimeoutMS: duration(c.StepTimeoutMs), HardTimeoutMS: a.j.Plan.Steps[a.ref.Step].Opts.HardTimeoutMS}
-		lease.PostponeAttemptTimeout(a.t.Core(), a.session, a.fence, a.lease, a.t.Now+job.AttemptTimeoutMS(&own))
+		lease.PostponeAttemptTimeout(a.t, a.session, a.fence, a.lease, a.t.Now+job.AttemptTimeoutMS(&own))
 	}
 	if len(w.moreCases) > 0 {
 		a.addCases(h, c.Await[0], w.moreCases)
 	}
 	if len(c.Replies) > 0 {
-		signals.In(a.t).Reply(a.j, c.Replies)
+		signals.Reply(a.t, a.j, c.Replies)
 	}
 	a.resumeCalls(stopped)
 	queued := a.admitCalls(h, w.calls)
@@ -155,10 +154,10 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	case a.task().State != record.TaskStarted: // a child job has canceled it, through a key
 	case c.NextInput != nil:
 		a.end()
-		uncertain.FunctionContinued(a.t.Core(), a.j, a.ref.Step, workflow.AttachedAncestors(a.t.Core(), a.j))
+		uncertain.FunctionContinued(a.t, a.j, a.ref.Step, workflow.AttachedAncestors(a.t, a.j))
 		a.continueAsNew(w.nextInput)
 	case c.Suspend:
-		lease.KeepPlace(a.t.Core(), a.j, a.ref.Step)
+		lease.KeepPlace(a.t, a.j, a.ref.Step)
 		a.end()
 		a.suspend(slices.Clone(c.Await))
 	}
@@ -196,13 +195,13 @@ func (a attempt) progressed() {
 	}
 	a.j.Touch(a.ref.Step)
 	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
-		lease.PostponeAttemptTimeout(a.t.Core(), a.session, a.fence, a.lease, a.t.Now+ms)
+		lease.PostponeAttemptTimeout(a.t, a.session, a.fence, a.lease, a.t.Now+ms)
 	}
 }
 
 // end ends the lease without counting an attempt. The caller sets the task's state.
 func (a attempt) end() {
-	lease.Drop(a.t.Core(), a.session, a.fence, a.lease)
+	lease.Drop(a.t, a.session, a.fence, a.lease)
 	tk := a.task()
 	tk.Session, tk.Seq, tk.FirstLeaseMS = 0, 0, 0
 	a.j.Touch(a.ref.Step)

@@ -22,7 +22,7 @@ type Env struct {
 
 	memory
 	dispatch.Dispatcher // replaced together with memory
-	Hooks               hooks
+	Hooks               Hooks
 	Memory              [MemorySlots]any // the features' in-memory state; replaced when they load
 
 	Releases     releaseLog
@@ -70,12 +70,12 @@ func (m *Env) ResetMemory() {
 	m.Dispatcher = dispatch.New(&m.State, &m.Names, &m.Did)
 }
 
-// BeginTx makes t, which must be zero, the current transaction.
-func (m *Env) BeginTx(t *Tx) {
+// BeginTx starts a new transaction, m.Tx.
+func (m *Env) BeginTx() {
 	if m.tasks == nil {
 		m.tasks = make(map[record.TaskRef]*taskRecord)
 	}
-	t.M, t.BaseIndex = m, m.State.Index
+	t := &Tx{M: m, BaseIndex: m.State.Index}
 	t.tasks, t.taskList, t.inheritedTasks = m.tasks, m.runningTasks, len(m.runningTasks)
 	m.Tx = t
 }

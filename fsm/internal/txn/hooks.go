@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// hooks is how the kernel calls the features built on it, which it cannot import: to run commands
+// Hooks is how the kernel calls the features built on it, which it cannot import: to run commands
 // and timers, and to report events in a job's life cycle. Package fsm lists the features for each
 // hook in one place and in a fixed order.
-type hooks interface {
+type Hooks interface {
 	// Run applies a command. known is false if this binary does not support its kind.
 	Run(t *Tx, c *fsmpb.Command) (a Answer, known bool)
 	// Fire runs a timer that is due.

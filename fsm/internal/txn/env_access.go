@@ -1,4 +1,4 @@
-package kernel
+package txn
 
 import (
 	"log/slog"
@@ -8,60 +8,64 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
+// These methods are to Env what those of access.go are to Tx. kernel.Machine has them too.
+
 // AllQueues returns the queues by ID. The element at 0 is nil.
-func (m *Machine) AllQueues() []*dispatch.Queue { return m.Names.Queues }
+func (m *Env) AllQueues() []*dispatch.Queue { return m.Names.Queues }
 
 // QueueByID returns an existing queue.
-func (m *Machine) QueueByID(id uint32) *dispatch.Queue { return m.Names.Queues[id] }
+func (m *Env) QueueByID(id uint32) *dispatch.Queue { return m.Names.Queues[id] }
 
 // FindQueue returns a queue, or nil if there is none.
-func (m *Machine) FindQueue(namespace, name string) *dispatch.Queue {
+func (m *Env) FindQueue(namespace, name string) *dispatch.Queue {
 	return m.Names.Queues[m.Names.QueueIDs[[2]string{namespace, name}]]
 }
 
 // UseQueue brings back a queue if it was deleted.
-func (m *Machine) UseQueue(q *dispatch.Queue) { m.Names.UseQueue(q) }
+func (m *Env) UseQueue(q *dispatch.Queue) { m.Names.UseQueue(q) }
 
 // FindKind returns a task kind, or nil if there is none.
-func (m *Machine) FindKind(namespace, name string) *dispatch.Kind {
+func (m *Env) FindKind(namespace, name string) *dispatch.Kind {
 	return m.Names.Kinds[m.Names.KindIDs[[2]string{namespace, name}]]
 }
 
 // FindSpace returns the total usage of a namespace's queues, or nil if it never had a queue.
-func (m *Machine) FindSpace(namespace string) *dispatch.NamespaceUsage {
+func (m *Env) FindSpace(namespace string) *dispatch.NamespaceUsage {
 	return m.Names.FindNamespace(namespace)
 }
 
 // ClusterUsage returns the number of unfinished jobs and the bytes of all jobs.
-func (m *Machine) ClusterUsage() *dispatch.Usage { return &m.Names.Total }
+func (m *Env) ClusterUsage() *dispatch.Usage { return &m.Names.Total }
 
 // ClusterQuota returns the limits on ClusterUsage, or nil.
-func (m *Machine) ClusterQuota() *dispatch.QueueSettings { return m.Names.ClusterSettings }
+func (m *Env) ClusterQuota() *dispatch.QueueSettings { return m.Names.ClusterSettings }
 
 // ControlledQueues returns the number of queues that have settings, such as a quota or a retention
 // limit.
-func (m *Machine) ControlledQueues() int { return m.Names.QueuesWithSettings() }
+func (m *Env) ControlledQueues() int { return m.Names.QueuesWithSettings() }
 
 // Stored returns a reader of the committed state, for a feature that is being loaded or checked.
-func (m *Machine) Stored() job.Committed { return m.Disk }
+func (m *Env) Stored() job.Committed { return m.Disk }
 
 // StoredCounters returns the cluster's counters, for a feature that is being checked.
-func (m *Machine) StoredCounters() meta.Counters { return m.State.Counters }
+func (m *Env) StoredCounters() meta.Counters { return m.State.Counters }
 
 // StoredNowMS returns the time of the last applied entry.
-func (m *Machine) StoredNowMS() int64 { return m.State.NowMS }
+func (m *Env) StoredNowMS() int64 { return m.State.NowMS }
+
+// MemoryOwner is an Env, or the machine that embeds one.
+type MemoryOwner interface {
+	FeatureMemory(slot int) any
+}
 
 // FeatureMemory returns what a feature keeps in memory under one of the Memory constants.
-func (m *Machine) FeatureMemory(slot int) any { return m.Memory[slot] }
+func (m *Env) FeatureMemory(slot int) any { return m.Memory[slot] }
 
 // SetFeatureMemory sets what FeatureMemory returns. A feature calls it while it is being loaded.
-func (m *Machine) SetFeatureMemory(slot int, memory any) { m.Memory[slot] = memory }
+func (m *Env) SetFeatureMemory(slot int, memory any) { m.Memory[slot] = memory }
 
 // CacheSize returns the size of a cache under the memory limit, given its full size.
-func (m *Machine) CacheSize(full int) int { return m.Opts.Scaled(full) }
+func (m *Env) CacheSize(full int) int { return m.Opts.Scaled(full) }
 
 // Logger returns the node's logger.
-func (m *Machine) Logger() *slog.Logger { return m.Opts.Logger }
-
-// Leave ends a read that Enter has begun.
-func (m *Machine) Leave() { m.Readers.Leave() }
+func (m *Env) Logger() *slog.Logger { return m.Opts.Logger }
