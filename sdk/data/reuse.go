@@ -183,9 +183,7 @@ func readsExportedColumns(record reflect.Type) bool {
 
 // hash writes everything that a mapper can observe of the piece to the hash.
 func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
-	// Release 0.4 lacked the last option, and what it cached is still valid.
-	options := strings.Replace(fmt.Sprintf("%#v", p.Options.internal()), ", StrictHeader:false}", "}", 1)
-	fmt.Fprintf(to, "\n%s %d %s ", p.Format, p.Side, options)
+	fmt.Fprintf(to, "\n%s %d %s ", p.Format, p.Side, reuseIdentity(p.Options.internal()))
 	switch {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)

@@ -3,7 +3,6 @@ package streaming
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -58,8 +57,7 @@ func (c *Config) openState() (*state, error) {
 	spec := c.Spec
 	spec.Env, spec.Timeout = nil, 0
 	dirOf := func(spec Spec) string {
-		parts := fmt.Sprintf("%#v", []any{c.Cluster, c.Remote, cwd, c.Inputs, c.Output, spec, c.Files, c.SplitBytes, c.SkipLines})
-		return filepath.Join(root, resume.KeyOf(parts).Name())
+		return filepath.Join(root, resume.KeyOf(c.identity(cwd, spec)).Name())
 	}
 	own := dirOf(spec)
 	lock, err := resume.Lock(own)
