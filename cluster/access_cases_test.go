@@ -45,7 +45,7 @@ func checkWithoutTokens(t *testing.T, cross pairing) {
 				}
 			})
 		}
-		local := func(r route) bool { return r.local && !strings.HasPrefix(r.path, "/ui/") || r.path == "/ui/jobs" }
+		local := func(r route) bool { return (r.local && !strings.HasPrefix(r.path, "/ui/")) || r.path == "/ui/jobs" }
 		check(follower, "follows", func(route) bool { return true })
 
 		a.lag(node)
@@ -55,7 +55,7 @@ func checkWithoutTokens(t *testing.T, cross pairing) {
 		a.start(node)
 		a.until("it knows the leader", func() bool { _, known := a.nodes[node].LeaderAPI(); return known })
 		check(node, "is catching up", func(r route) bool {
-			return local(r) || r.path == submitJob.path || r.path == "/backup" && r.relayed
+			return local(r) || r.path == submitJob.path || (r.path == "/backup" && r.relayed)
 		})
 
 		a.restartAlone(node)

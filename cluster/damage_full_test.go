@@ -209,7 +209,7 @@ func TestDamage_AStartDeletesNothingAndABackupSavesWhatIsIntact(t *testing.T) {
 				}
 				saved, err := d.savedJobs(jobs)
 				if saved != test.saved || errors.Is(err, ErrIncomplete) != test.incomplete ||
-					isCorruption(err) != (saved == 0) || err != nil && saved > 0 && !test.incomplete {
+					isCorruption(err) != (saved == 0) || (err != nil && saved > 0 && !test.incomplete) {
 					t.Errorf("the backup has %d jobs, want %d; error: %v", saved, test.saved, err)
 				}
 			})

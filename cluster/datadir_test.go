@@ -41,7 +41,7 @@ func FuzzReadIdentity(f *testing.F) {
 	want.Sum = want.Checksum()
 	fuzzFile(f, datadir.IdentityFile, func(fs vfs.FS) error { return datadir.WriteIdentity(fs, "/", want) }, func(t *testing.T, fs vfs.FS, _ []byte) {
 		got, found, err := datadir.ReadIdentity(fs, "/")
-		if !errors.Is(err, atomicfile.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (!found || got != want && got.Sum != 0) {
+		if !errors.Is(err, atomicfile.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (!found || (got != want && got.Sum != 0)) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 	})

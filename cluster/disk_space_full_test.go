@@ -52,7 +52,7 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 			return answers[0].Refusal == nil
 		}
 		// The status follows the last measurement, and a rejection also counts what was written since.
-		for round := 0; accepts() || leader.Status().Disk.Rejecting == "" && round < 100; time.Sleep(3 * peerPollInterval) {
+		for round := 0; accepts() || (leader.Status().Disk.Rejecting == "" && round < 100); time.Sleep(3 * peerPollInterval) {
 			round++
 			for accepts() {
 				if len(jobs)*200_000 > tinyDiskBytes*7/8 {

@@ -143,7 +143,7 @@ func (i *instance) watchLeaderExit(ctx context.Context) {
 		if !sleep(ctx.Done(), time.Duration(rank)*electionStagger) {
 			return
 		}
-		if _, now := i.raft.LeaderWithID(); now != "" && now != id || i.raft.State() != raft.Follower || rank > 0 && !i.refusesConnections(ctx, leader) {
+		if _, now := i.raft.LeaderWithID(); (now != "" && now != id) || i.raft.State() != raft.Follower || (rank > 0 && !i.refusesConnections(ctx, leader)) {
 			continue // there is a leader, or this node is already a candidate
 		}
 		i.node.logger.Info("the leader's process has exited; starting an election", "leader", id)

@@ -40,7 +40,7 @@ func (c *Config) checkForeignFiles() error {
 		return err
 	}
 	id, _, err := datadir.ReadIdentity(c.FS, c.DataDir)
-	if id.Format > 0 && id.Node != "" || err != nil && !errors.Is(err, atomicfile.ErrCorrupt) {
+	if (id.Format > 0 && id.Node != "") || (err != nil && !errors.Is(err, atomicfile.ErrCorrupt)) {
 		return nil // it is a node's, or openIdentity reports the problem
 	}
 	state := datadir.StateDir{FS: c.FS, Path: c.stateDir()}

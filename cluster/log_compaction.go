@@ -60,7 +60,7 @@ func (i *instance) compactLog(ctx context.Context) {
 			return
 		case <-retry:
 			applied, _ := i.node.replica.Machine().Applied()
-			if needed, ok := i.neededByFollowers(); ok && needed < wanted || applied < wanted {
+			if needed, ok := i.neededByFollowers(); (ok && needed < wanted) || applied < wanted {
 				retry = time.After(compactionRetry)
 				continue
 			}

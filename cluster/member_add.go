@@ -215,7 +215,7 @@ func (n *Node) identifyNewNode(ctx context.Context, i *instance, id, raftAddress
 			return status.ClusterId, nil
 		case err != nil && used && known.Address != ServerAddress(raftAddress, apiAddress):
 			return "", refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first", id, known.Address)
-		case ctx.Err() == nil && (time.Since(began) > addTimeout || err != nil && time.Since(began) > startupGrace):
+		case ctx.Err() == nil && (time.Since(began) > addTimeout || (err != nil && time.Since(began) > startupGrace)):
 			return "", n.notJoiningError(id, apiAddress, status)
 		}
 		select {

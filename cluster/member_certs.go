@@ -72,7 +72,7 @@ func (n *Node) isListed(id string) bool {
 // record is replicated, so that it also holds on nodes that join later. Leader only.
 func (n *Node) setRemoved(ctx context.Context, id string, removed bool) error {
 	m := n.Machine()
-	if m.NodeRemoved(id) == removed || removed && (n.secure == nil || m.Version() < fsm.VersionRemovedNodes) {
+	if m.NodeRemoved(id) == removed || (removed && (n.secure == nil || m.Version() < fsm.VersionRemovedNodes)) {
 		return nil
 	}
 	e, leading := n.Leading()

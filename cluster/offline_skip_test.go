@@ -37,7 +37,7 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 				var armed atomic.Bool
 				trap := func(cfg *Config) {
 					cfg.OnCommand = func(cmd *fsmpb.Command) {
-						if !c.delayed && string(cmd.GetSubmitJob().GetJob()) == string(poison[:]) || c.delayed && cmd == nil && armed.Load() {
+						if (!c.delayed && string(cmd.GetSubmitJob().GetJob()) == string(poison[:])) || (c.delayed && cmd == nil && armed.Load()) {
 							panic("poison")
 						}
 					}

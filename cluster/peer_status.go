@@ -238,7 +238,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	if foreign {
 		n.warnOfStranger(peerReport{ClusterStatusResponse: s, address: apiAddress})
 	}
-	if foreign || id != "" && id != s.GetNodeId() {
+	if foreign || (id != "" && id != s.GetNodeId()) {
 		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
 		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
 	}

@@ -435,7 +435,7 @@ func TestTransfer_ReportsItsOutcomeOnASlowDisk(t *testing.T) {
 				setHook(&disk.vote, func() { time.Sleep(600 * time.Millisecond) })
 				err := leader.TransferLeadership(w.ctx, target)
 				time.Sleep(5 * time.Second) // the slow disk delays the end of the old engine too
-				if now := w.leader(ids...); (err == nil) != (now != leader) || slow == "leader" && now.id != target {
+				if now := w.leader(ids...); (err == nil) != (now != leader) || (slow == "leader" && now.id != target) {
 					t.Errorf("the transfer from %s to %s reports %v, and %s leads", leader.id, target, err, now.id)
 				}
 			})

@@ -33,7 +33,7 @@ func (i *instance) candidateID(id []byte, index, term uint64) []byte {
 		return id
 	}
 	ownTerm := i.lastEntryTerm()
-	ahead := term > ownTerm || term == ownTerm && index > i.raft.LastIndex()
+	ahead := term > ownTerm || (term == ownTerm && index > i.raft.LastIndex())
 	voter := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
 	if !ahead || voter < 0 {
 		return id

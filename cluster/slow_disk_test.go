@@ -36,7 +36,7 @@ func TestSlowDisk_ShowsInStatusLogAndMetrics(t *testing.T) {
 			t.Helper()
 			for _, id := range ids {
 				status, err := leader.statusOf(w.ctx, id+":2")
-				if disk := status.GetDisk(); err != nil || disk.GetSlow() != (id == slow) || id == slow && disk.GetSyncMicros() != 375_000 {
+				if disk := status.GetDisk(); err != nil || disk.GetSlow() != (id == slow) || (id == slow && disk.GetSyncMicros() != 375_000) {
 					t.Errorf("%s: the disk of %s is %v (%v)", when, id, disk, err)
 				}
 			}

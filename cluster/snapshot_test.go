@@ -73,7 +73,7 @@ func (w *world) checkLog(id string) {
 	w.t.Helper()
 	n := w.nodes[id]
 	s := n.Status()
-	if s.FirstLogIndex > s.FlushedIndex+1 || s.FirstLogIndex == 0 && s.AppliedIndex != s.FlushedIndex {
+	if s.FirstLogIndex > s.FlushedIndex+1 || (s.FirstLogIndex == 0 && s.AppliedIndex != s.FlushedIndex) {
 		w.t.Errorf("%s: the log begins at %d, on disk is %d", id, s.FirstLogIndex, s.FlushedIndex)
 	}
 	for index := s.FirstLogIndex; index > 0 && index <= s.LastLogIndex; index++ {

@@ -208,7 +208,7 @@ func TestDamage_ABugOfAllNodesOnlyPausesTheCluster(t *testing.T) {
 					}
 				}
 				for _, id := range ids {
-					if n := w.nodes[id]; len(w.exits(id)) > 0 || n.Node != nil && n.divergedAt() != 0 {
+					if n := w.nodes[id]; len(w.exits(id)) > 0 || (n.Node != nil && n.divergedAt() != 0) {
 						t.Errorf("%s has stopped or counts as diverged", id)
 					}
 				}

@@ -59,7 +59,7 @@ type Member struct {
 
 // matches reports whether the member called key belongs to the field called name.
 func (m *Member) matches(name, key string) bool {
-	return key == name || !m.Exact && portable.EqualFold(key, name) && !slices.Contains(m.Except, key)
+	return key == name || (!m.Exact && portable.EqualFold(key, name) && !slices.Contains(m.Except, key))
 }
 
 const null = "null"

@@ -11,7 +11,7 @@ func (s *Step) Child() bool { return s.Kind == StepJob || s.Kind == StepJobs || 
 // Compensable reports whether the step may need compensation: it has an Undo task, it is a
 // durable function, or it runs child jobs that are not detached and may need it.
 func (s *Step) Compensable() bool {
-	return s.Undo != nil || s.Function() || !s.Options.Detached && (s.Kind == StepExpand || s.compensableChild)
+	return s.Undo != nil || s.Function() || (!s.Options.Detached && (s.Kind == StepExpand || s.compensableChild))
 }
 
 // Compensable reports whether a job of this graph may need a compensation job, for its own steps,

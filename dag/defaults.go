@@ -93,7 +93,7 @@ func (s *Step) withDefaults(d Options, unset []string) Options {
 	fill(&o.Queue, d.Queue)
 	fill(&o.Priority, d.Priority)
 	o.AtMostOnce = o.AtMostOnce || d.AtMostOnce
-	o.Durable = (o.Durable || d.Durable && s.mayBeFunction()) && !o.AtMostOnce
+	o.Durable = (o.Durable || (d.Durable && s.mayBeFunction())) && !o.AtMostOnce
 	// A default must not contradict the other timeout, if the step sets that one.
 	if open("timeout_ms") && (o.HardTimeoutMS == 0 || d.TimeoutMS <= o.HardTimeoutMS) {
 		fill(&o.TimeoutMS, d.TimeoutMS)

@@ -25,7 +25,7 @@ func TestTree_EveryValueIsTakenOnce(t *testing.T) {
 				if first != next && count > 0 {
 					t.Fatalf("%v takes %d+%d, the node before it ended at %d", n, first, count, next)
 				}
-				if count == 0 && tree.Leaves > 0 || uint64(count) > tree.fanIn() {
+				if (count == 0 && tree.Leaves > 0) || uint64(count) > tree.fanIn() {
 					t.Fatalf("%v takes %d values of fan-in %d", n, count, tree.fanIn())
 				}
 				next += uint64(count)

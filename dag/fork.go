@@ -85,13 +85,13 @@ func (e Expr) forked(taken func(StepID) bool, again bool) Expr {
 
 // Returns reports whether the job's output, or Again, refers to the step.
 func (g *Graph) Returns(id StepID) (yes bool) {
-	g.walkFinal(func(e *Expr) { yes = yes || e.Op == OpStep && e.id == id })
+	g.walkFinal(func(e *Expr) { yes = yes || (e.Op == OpStep && e.id == id) })
 	return yes
 }
 
 // ReadsForkInput reports whether a step of a forked graph reads the original input, and not only
 // reused results.
 func (s *Step) ReadsForkInput() (yes bool) {
-	s.walk(func(e *Expr) { yes = yes || e.Op == OpPick && e.Of.Op == OpInput && e.At == Pointer(ForkInput) })
+	s.walk(func(e *Expr) { yes = yes || (e.Op == OpPick && e.Of.Op == OpInput && e.At == Pointer(ForkInput)) })
 	return yes
 }

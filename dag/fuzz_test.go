@@ -88,7 +88,7 @@ func FuzzScan(f *testing.F) {
 		if smallErr == nil {
 			smallErr = small.end()
 		}
-		if (err == nil) != (smallErr == nil) || err != nil && err.Error() != smallErr.Error() {
+		if (err == nil) != (smallErr == nil) || (err != nil && err.Error() != smallErr.Error()) {
 			t.Fatalf("%q: %v in one window, %v in many", doc, err, smallErr)
 		}
 		var syntax *SyntaxError
@@ -134,12 +134,12 @@ func countItems(t *testing.T, doc []byte) {
 	wantErr := json.Unmarshal(doc, &items)
 	whole := documentSource{window: newWindow(Bytes(doc)), depth: 1}
 	n, err := whole.count()
-	if (err == nil) != (wantErr == nil) || err == nil && n != uint64(len(items)) {
+	if (err == nil) != (wantErr == nil) || (err == nil && n != uint64(len(items))) {
 		t.Fatalf("%q: counted %d (%v), encoding/json finds %d (%v)", doc, n, err, len(items), wantErr)
 	}
 	small := documentSource{window: newWindow(bytes.NewReader(doc)), depth: 1}
 	small.window.size, small.window.last = 1, 1
-	if m, smallErr := small.count(); m != n || err != nil && err.Error() != smallErr.Error() {
+	if m, smallErr := small.count(); m != n || (err != nil && err.Error() != smallErr.Error()) {
 		t.Fatalf("%q: counted %d (%v) in one window, %d (%v) in many", doc, n, err, m, smallErr)
 	}
 }

@@ -85,7 +85,7 @@ func (t *table) field(name string, m *Member) (at span, ok bool) {
 			matches++
 		}
 	}
-	return at, t.distinct && !m.Quoted && m.Default == nil && (matches == 1 || matches == 0 && !m.Required)
+	return at, t.distinct && !m.Quoted && m.Default == nil && (matches == 1 || (matches == 0 && !m.Required))
 }
 
 // child looks up one token in the value at parent, which lies inside depth brackets.
@@ -143,7 +143,7 @@ func (t *table) scan(value []byte, base int64, depth int) (size int, err error) 
 	w := newWindow(Bytes(value))
 	opened, err := w.token()
 	t.opaque = bytes.HasPrefix(value[w.pos:], encodedMark)
-	if t.opaque || opened != '{' && opened != '[' {
+	if t.opaque || (opened != '{' && opened != '[') {
 		return 0, err
 	}
 	w.pos++
@@ -202,7 +202,7 @@ func (s *simplifier) pickIndexed(e *Expr) (part Expr, ok bool) {
 	pick := e
 	var tokens []string
 	var path []*Member
-	for e.Op == OpPick || e.Op == OpFirst && !e.Lacks(skipped) {
+	for e.Op == OpPick || (e.Op == OpFirst && !e.Lacks(skipped)) {
 		if e.Op == OpPick {
 			names := pointerTokens(e.At)
 			members := make([]*Member, len(names))
@@ -214,7 +214,7 @@ func (s *simplifier) pickIndexed(e *Expr) (part Expr, ok bool) {
 			e = &e.Any[slices.IndexFunc(e.Any, func(x Expr) bool { return !x.Lacks(skipped) })]
 		}
 	}
-	if !indexes || e.Op != OpInput && (e.Op != OpStep || skipped(e.id) || r.IsList(e)) {
+	if !indexes || (e.Op != OpInput && (e.Op != OpStep || skipped(e.id) || r.IsList(e))) {
 		return part, false
 	}
 	doc, err := r.Document(e)

@@ -50,7 +50,7 @@ func PartitionOf(doc []byte, pointer string) string {
 // is the number of open brackets around the value. The whole document must be in the window.
 func (w *window) pick(tokens []string, outer int) (from, to int, err error) {
 	c, err := w.token()
-	if err != nil || len(tokens) == 0 || c != '{' && c != '[' {
+	if err != nil || len(tokens) == 0 || (c != '{' && c != '[') {
 		from = w.pos
 		if err = w.value(outer); err != nil || len(tokens) > 0 {
 			return 0, 0, err
@@ -64,7 +64,7 @@ func (w *window) pick(tokens []string, outer int) (from, to int, err error) {
 	}
 	empty, err := w.first(c)
 	for i, more := 0, !empty; more && err == nil; i++ {
-		if i == item || c == '{' && w.named(tokens[0]) {
+		if i == item || (c == '{' && w.named(tokens[0])) {
 			from, to, err = w.pick(tokens[1:], outer+1)
 		} else {
 			err = w.value(outer + 1)
@@ -99,11 +99,11 @@ func (w *window) named(name string) bool {
 // Options.PartitionBy requires. A pointer is empty or has a slash before each name, and escapes ~
 // and / as ~0 and ~1.
 func ValidPointer(p string) bool {
-	if p != "" && p[0] != '/' || len(p) > MaxName || !utf8.ValidString(p) {
+	if (p != "" && p[0] != '/') || len(p) > MaxName || !utf8.ValidString(p) {
 		return false
 	}
 	for i := range len(p) {
-		if p[i] == '~' && (i+1 == len(p) || p[i+1] != '0' && p[i+1] != '1') {
+		if p[i] == '~' && (i+1 == len(p) || (p[i+1] != '0' && p[i+1] != '1')) {
 			return false
 		}
 	}

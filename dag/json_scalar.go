@@ -53,7 +53,7 @@ func (w *window) escape() error {
 		if c, err = w.peek(); err != nil {
 			return err
 		}
-		if !('0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F') {
+		if !(('0' <= c && c <= '9') || ('a' <= c && c <= 'f') || ('A' <= c && c <= 'F')) {
 			return w.syntaxError("wants four hexadecimal digits", c)
 		}
 		w.pos++
@@ -157,7 +157,7 @@ func (w *window) skipSimpleItems() (n uint64) {
 		default:
 			return n
 		}
-		if i == len(buf) || buf[i] != ',' && buf[i] != ']' {
+		if i == len(buf) || (buf[i] != ',' && buf[i] != ']') {
 			return n
 		}
 		w.pos = i

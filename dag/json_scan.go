@@ -143,7 +143,7 @@ func (w *window) scalarOrOpen() (opened byte, err error) {
 		return c, nil
 	case c == '"':
 		return 0, w.text()
-	case c == '-' || '0' <= c && c <= '9':
+	case c == '-' || ('0' <= c && c <= '9'):
 		return 0, w.number()
 	case c == 't':
 		return 0, w.literal("true")

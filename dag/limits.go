@@ -30,7 +30,7 @@ const nameRule = "a name is 1 to 255 letters, digits and ._/-"
 func ValidName(name string) bool {
 	for i := range len(name) {
 		c := name[i]
-		if !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '/' || c == '-') {
+		if !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '.' || c == '_' || c == '/' || c == '-') {
 			return false
 		}
 	}

@@ -102,7 +102,7 @@ func (s *documentSource) find() (found bool, err error) {
 		switch {
 		case want == wantFirst && c != ']':
 			want = wantValue
-		case want == wantFirst || want == wantAfter && depth > 0 && c == ']':
+		case want == wantFirst || (want == wantAfter && depth > 0 && c == ']'):
 			w.pos++
 			depth--
 			want = wantAfter

@@ -102,7 +102,7 @@ func collect(t *rapid.T, e *Expr, r Resolver, items *[]string) error {
 func passed(l *List, at, next Cursor, item []byte) error {
 	for _, most := range []int{0, len(item) - 1, len(item)} {
 		got, then, ok, err := l.Pass(at, most, 0)
-		if err != nil || !ok || !slices.Equal(then, next) || most < len(item) && got != nil || most == len(item) && !bytes.Equal(got, item) {
+		if err != nil || !ok || !slices.Equal(then, next) || (most < len(item) && got != nil) || (most == len(item) && !bytes.Equal(got, item)) {
 			return fmt.Errorf("%q with at most %d bytes: %q, at %v (want %v), %v %v", item, most, got, then, next, ok, err)
 		}
 	}

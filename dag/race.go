@@ -110,10 +110,10 @@ func (c *checker) some(s *Step) {
 	o := &s.Options
 	c.within("need_milli", int64(o.NeedMilli), 0, 1000)
 	if s.Kind != StepSome {
-		if o.LetRun || o.Partial() && s.Kind != StepMap {
+		if o.LetRun || (o.Partial() && s.Kind != StepMap) {
 			c.addf("need is for a map and for a step of the kind %s, need_milli for a map, let_run for the other: leave them out", StepSome)
 		}
-		if o.Partial() && (o.Tolerant() || o.Need != 0 && o.NeedMilli != 0) {
+		if o.Partial() && (o.Tolerant() || (o.Need != 0 && o.NeedMilli != 0)) {
 			c.addf("need, need_milli and tolerate each say how many items may be missing: give one of them")
 		}
 		return
@@ -162,7 +162,7 @@ func (g *Graph) LeftRunning(race StepID, history []StepHistory) []StepID {
 
 // raceOutcome computes Losers and LeftRunning in one backward pass from the race.
 func (g *Graph) raceOutcome(race StepID, history []StepHistory) (losers, leftRunning []StepID) {
-	if s := &g.Steps[race]; s.Kind != StepSome || s.Options.LetRun && history[race].Succeeded {
+	if s := &g.Steps[race]; s.Kind != StepSome || (s.Options.LetRun && history[race].Succeeded) {
 		return nil, nil
 	}
 	inRace, needed, left := make([]bool, race+1), make([]bool, race+1), make([]bool, race+1)
@@ -182,7 +182,7 @@ func (g *Graph) raceOutcome(race StepID, history []StepHistory) (losers, leftRun
 			losers = append(losers, StepID(i))
 		}
 		for _, d := range g.deps[i] {
-			left[d] = left[d] || left[i] || needed[i] && h.Succeeded && s.Options.LetRun
+			left[d] = left[d] || left[i] || (needed[i] && h.Succeeded && s.Options.LetRun)
 			// A fallback comes after the step that failed, but does not build on that step's branch.
 			if needed[i] && s.Kind != StepSome && (h.Succeeded || !h.Began) {
 				need(d)

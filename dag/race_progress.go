@@ -43,7 +43,7 @@ func (g *Graph) Needless(i StepID, p Progress) bool {
 		return false
 	}
 	for r := g.RaceOf(i); r != NoStep; r = g.RaceOf(r) {
-		if s := p(r); s.Skipped || s.Succeeded && !g.Step(r).Options.LetRun {
+		if s := p(r); s.Skipped || (s.Succeeded && !g.Step(r).Options.LetRun) {
 			return true
 		}
 	}

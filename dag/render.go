@@ -118,7 +118,7 @@ func writeItem(w *bufio.Writer, s source, before string, room *[]byte) (ok bool,
 	before += "["
 	for i := range chunk.n {
 		ok, err := writeItem(w, chunk.of, before, room)
-		if err != nil || !ok && i == 0 {
+		if err != nil || (!ok && i == 0) {
 			return false, err
 		}
 		if !ok {

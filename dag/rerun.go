@@ -113,7 +113,7 @@ func (g *Graph) stale(history []StepHistory, lostTo []StepID) []bool {
 	}
 	stale := make([]bool, len(g.Steps))
 	for i := len(g.Steps) - 1; i >= 0; i-- {
-		stale[i] = reach[i] == NoStep || reach[i] != 0 && stale[reach[i]]
+		stale[i] = reach[i] == NoStep || (reach[i] != 0 && stale[reach[i]])
 	}
 	return stale
 }
@@ -128,13 +128,13 @@ func (g *Graph) omitPassedOver(history []StepHistory, actions []RerunAction) {
 		if passedOver[i] {
 			actions[i] = RerunOmit
 		}
-		keepsWork := actions[i] == RerunKeep || actions[i] == RerunResume && h.Began && s.Kind != StepTask && s.Kind != StepSignal
+		keepsWork := actions[i] == RerunKeep || (actions[i] == RerunResume && h.Began && s.Kind != StepTask && s.Kind != StepSignal)
 		if s.Kind == StepSome || g.Streams(StepID(i)) {
 			keepsWork = false // these start before their dependencies are done
 		}
 		for _, d := range g.deps[i] {
 			// A skipped race says nothing about the steps that others need as well.
-			if keepsWork || passedOver[i] && (s.Kind != StepSome || g.races[d] <= StepID(i)) {
+			if keepsWork || (passedOver[i] && (s.Kind != StepSome || g.races[d] <= StepID(i))) {
 				passedOver[d] = true
 			}
 		}
@@ -151,7 +151,7 @@ func (g *Graph) omitNotTaken(history []StepHistory, actions []RerunAction) {
 		for _, d := range g.deps[i] {
 			ready = ready && !actions[d].Runs()
 		}
-		if ready && (history[i].NotTaken || s.Kind != StepSome && s.Lacks(omitted)) {
+		if ready && (history[i].NotTaken || (s.Kind != StepSome && s.Lacks(omitted))) {
 			actions[i] = RerunOmit
 		}
 	}
@@ -162,7 +162,7 @@ func (g *Graph) omitNotTaken(history []StepHistory, actions []RerunAction) {
 func (g *Graph) repeatFinally(history []StepHistory, actions []RerunAction) {
 	others := false
 	for i := range g.Steps {
-		others = others || !g.Steps[i].Finally && actions[i].Runs()
+		others = others || (!g.Steps[i].Finally && actions[i].Runs())
 	}
 	for _, i := range g.finally {
 		if others && history[i].Succeeded && actions[i] == RerunKeep {
@@ -178,5 +178,5 @@ func (s *Step) Lacks(skipped func(StepID) bool) bool {
 			return true
 		}
 	}
-	return s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
+	return s.Input.Lacks(skipped) || (s.Until != nil && s.Until.Lacks(skipped))
 }

@@ -91,7 +91,7 @@ func (r signalResolver) checkTyped(c *Condition) error {
 func (r signalResolver) checkUntyped(c *Condition) error {
 	of := c.Of.untyped()
 	at, ok := strings.CutPrefix(of.At, "/value")
-	if !ok || at != "" && at[0] != '/' || of.Op != OpPick || !r.isResult(of.Of) {
+	if !ok || (at != "" && at[0] != '/') || of.Op != OpPick || !r.isResult(of.Of) {
 		return nil
 	}
 	names := pointerTokens(at)
@@ -100,7 +100,7 @@ func (r signalResolver) checkUntyped(c *Condition) error {
 	}
 	part := Part(r.value, at)
 	// An omitted member stands for the zero value of its type.
-	if at != "" && isNull(part) || slices.ContainsFunc(c.Is, func(is Raw) bool { return kindOf(is) == kindOf(part) }) {
+	if (at != "" && isNull(part)) || slices.ContainsFunc(c.Is, func(is Raw) bool { return kindOf(is) == kindOf(part) }) {
 		return nil
 	}
 	return wrongPart(names, fmt.Errorf("must be %s, but is %s", kindOf(c.Is[0]), describeValue(part)))

@@ -25,7 +25,7 @@ func TestSuits_AValueThatCannotDecideIsNamed(t *testing.T) {
 		`true`:                      `signal said: its value must be an object with the field "yes", but is true`,
 		`null`:                      "but is null",
 	} {
-		if err := g.Suits("said", []byte(value)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := g.Suits("said", []byte(value)); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, not %q", value, err, want)
 		}
 		if err := g.Suits("other", []byte(value)); err != nil {

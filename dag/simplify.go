@@ -15,7 +15,7 @@ func simplify(e *Expr, r Resolver) (*Expr, error) {
 	skipped := skippedIn(r)
 	needed := false
 	e.walk(func(x *Expr) {
-		needed = needed || x.Op == OpFirst || x.Op == OpPick || x.Op == OpAs || x.Op == OpStep && skipped(x.id)
+		needed = needed || x.Op == OpFirst || x.Op == OpPick || x.Op == OpAs || (x.Op == OpStep && skipped(x.id))
 	})
 	if !needed {
 		return e, nil

@@ -125,7 +125,7 @@ func (c *checker) undo(s *Step) {
 // job checks the workflow of a step that runs child jobs.
 func (c *checker) job(s *Step) {
 	static := s.Kind == StepJob || s.Kind == StepJobs
-	if static != (s.Graph != nil) || s.Options.Detached && !static && s.Kind != StepExpand {
+	if static != (s.Graph != nil) || (s.Options.Detached && !static && s.Kind != StepExpand) {
 		c.addf("graph and detached are for a step that is a job, of the kind %s or %s, which needs a graph", StepJob, StepJobs)
 		return
 	}

@@ -23,8 +23,8 @@ func (c *checker) options(s *Step) {
 	}
 	c.childOptions(s)
 	child := s.Child() && !c.version4
-	each := s.Kind == StepMap || child && s.Kind == StepJobs
-	if o.Tolerant() && !each || o.Settled && !each && !child && s.Kind != StepTask {
+	each := s.Kind == StepMap || (child && s.Kind == StepJobs)
+	if (o.Tolerant() && !each) || (o.Settled && !each && !child && s.Kind != StepTask) {
 		// The text predates child jobs. It cannot change: a rejected plan stores it in the state.
 		c.addf("tolerate is for a map, and settled for a map or a task: leave them out")
 	}

@@ -45,8 +45,8 @@ func newAdmission() *admission {
 func (g *admission) learn(jobs []*fsmpb.SubmitJob, answers []fsm.Answer, changes uint64, now time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if changes != g.changes || len(g.quotas.closed) == 0 &&
-		!slices.ContainsFunc(answers, func(a fsm.Answer) bool { return a.Refusal != nil }) {
+	if changes != g.changes || (len(g.quotas.closed) == 0 &&
+		!slices.ContainsFunc(answers, func(a fsm.Answer) bool { return a.Refusal != nil })) {
 		return
 	}
 	for i, a := range answers {

@@ -22,7 +22,7 @@ func (c *clocks) config() ClockConfig {
 		Wall: func() time.Time { return wall(0) }, Uptime: up,
 		Others: func() (all []Reading, members int) {
 			for i := 1; i < len(c.off); i++ {
-				if !c.silent[i] || !c.until.IsZero() && !time.Now().Before(c.until) {
+				if !c.silent[i] || (!c.until.IsZero() && !time.Now().Before(c.until)) {
 					all = append(all, Reading{WallMS: wall(i).UnixMilli(), At: up()})
 				}
 			}

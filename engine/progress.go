@@ -38,7 +38,7 @@ func (s *Stream) Progress(f fsm.Fence, p Progress) {
 	b := &sess.progress
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, noted := b.all[f]; b.all == nil || !noted && len(b.all) >= 2*sess.slots {
+	if _, noted := b.all[f]; b.all == nil || (!noted && len(b.all) >= 2*sess.slots) {
 		b.all = make(map[fsm.Fence]Progress)
 	}
 	b.all[f] = p

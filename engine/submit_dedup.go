@@ -21,7 +21,7 @@ func (f pendingSubmits) repeats() func(*fsmpb.SubmitJob) bool {
 		}
 	}
 	return func(j *fsmpb.SubmitJob) bool {
-		return ids[string(j.Job)] || j.Key != "" && keys[[2]string{j.Namespace, j.Key}]
+		return ids[string(j.Job)] || (j.Key != "" && keys[[2]string{j.Namespace, j.Key}])
 	}
 }
 

@@ -77,7 +77,7 @@ func (e *Engine) quietInFlight() int { return len(e.inFlight) - e.throttle.inFli
 // untilThrottled returns how long the next throttled entry must wait. ok is false if waiting alone
 // will not allow one.
 func (e *Engine) untilThrottled() (wait time.Duration, ok bool) {
-	if e.throttle.noisy == 0 || e.throttle.inFlight > 0 && !e.mayPipelineThrottled() {
+	if e.throttle.noisy == 0 || (e.throttle.inFlight > 0 && !e.mayPipelineThrottled()) {
 		return 0, false
 	}
 	return max(0, e.throttle.turns.Next(len(e.inFlight) > 0)-e.mono()), true

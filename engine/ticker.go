@@ -77,7 +77,7 @@ func (d *dueTimes) wantsTick(now stamp, inFlight int) bool {
 	if inFlight > 0 {
 		return d.nextMS != 0 && now.pastMS >= d.nextMS && d.last.nowMS < d.nextMS
 	}
-	return d.more || d.owed || d.nextMS != 0 && now.pastMS >= d.nextMS && now.nowMS > d.last.nowMS
+	return d.more || d.owed || (d.nextMS != 0 && now.pastMS >= d.nextMS && now.nowMS > d.last.nowMS)
 }
 
 // wait returns the time until the next timer. If that is already due and an entry is in flight, the
@@ -87,7 +87,7 @@ func (d *dueTimes) wait(nowUS int64, inFlight int, reliable bool) time.Duration 
 	if reliable {
 		most = reliableClockEvery
 	}
-	if d.nextMS == 0 || inFlight > 0 && past(nowUS) >= d.nextMS {
+	if d.nextMS == 0 || (inFlight > 0 && past(nowUS) >= d.nextMS) {
 		return most
 	}
 	return min(max(time.Duration(d.nextMS*1000+999-nowUS)*time.Microsecond, time.Millisecond), most)

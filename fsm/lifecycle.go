@@ -331,12 +331,12 @@ func (features) JobPurged(t *txn.Tx, j *job.Job) {
 // JobDue is called when a job's start time has come. It returns true if the job must still wait,
 // for the holder of its unique key or for the job that it compensates.
 func (features) JobDue(t *txn.Tx, j *job.Job) (held bool) {
-	return j.Opts.Unique != nil && unique.JobDue(t, j) || len(j.Opts.UndoOf) > 0 && undo.JobDue(t, j)
+	return (j.Opts.Unique != nil && unique.JobDue(t, j)) || (len(j.Opts.UndoOf) > 0 && undo.JobDue(t, j))
 }
 
 // JobHeld reports whether a job is waiting for one of the reasons of JobDue.
 func (features) JobHeld(t *txn.Tx, j *job.Job) bool {
-	return j.Opts.Unique != nil && unique.JobHeld(t, j) || len(j.Opts.UndoOf) > 0 && undo.JobHeld(t, j)
+	return (j.Opts.Unique != nil && unique.JobHeld(t, j)) || (len(j.Opts.UndoOf) > 0 && undo.JobHeld(t, j))
 }
 
 // AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.

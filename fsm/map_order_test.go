@@ -93,7 +93,7 @@ func f[M ~map[int]int](m map[int]int, generic M, list []int, shared *sync.Map, m
 		"// Order-independent: a sum,\n// and sums commute.\nfor range m {}":     "",
 	} {
 		got := strings.Join(checkMapOrder(t, imports, "p", map[string]any{"p.go": header + body + "\n}"}), "\n")
-		if want == "" && got != "" || !strings.Contains(got, want) {
+		if (want == "" && got != "") || !strings.Contains(got, want) {
 			t.Errorf("%s\n got %q\nwant %q", body, got, want)
 		}
 	}

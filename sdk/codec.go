@@ -56,7 +56,7 @@ var ErrSealed = errors.New("value is encoded")
 
 // seal encodes a document with the client's codec, unless it is already encoded.
 func (c *Client) seal(doc []byte) ([]byte, error) {
-	if c.cfg.Codec == nil || bytes.Contains(doc, encodedMark) && isEncoded(doc) {
+	if c.cfg.Codec == nil || (bytes.Contains(doc, encodedMark) && isEncoded(doc)) {
 		return doc, nil
 	}
 	switch trimmed := bytes.TrimSpace(doc); {

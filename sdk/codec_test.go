@@ -225,7 +225,7 @@ func FuzzUnseal(f *testing.F) {
 	seeds := fuzz.Texts(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		plain, err := c.unseal(doc)
-		if !errors.Is(err, ErrSealed) && (err != nil || json.Valid(doc) && !json.Valid(plain)) {
+		if !errors.Is(err, ErrSealed) && (err != nil || (json.Valid(doc) && !json.Valid(plain))) {
 			t.Fatalf("%q, %v", plain, err)
 		}
 	})

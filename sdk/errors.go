@@ -154,7 +154,7 @@ func (e *JobError) Error() string {
 
 // Is reports whether target is the error for the job's state, [ErrJobFailed] or [ErrJobCanceled].
 func (e *JobError) Is(target error) bool {
-	return target == ErrJobFailed && e.State == Failure || target == ErrJobCanceled && e.State == Canceled
+	return (target == ErrJobFailed && e.State == Failure) || (target == ErrJobCanceled && e.State == Canceled)
 }
 
 // jobError returns the error of a finished job, or nil if it succeeded.

@@ -51,7 +51,7 @@ func (linkedFunctions) Send(
 	}
 	if refused := (*APIError)(nil); errors.As(err, &refused) && replay.Of(ctx).GuardsMessages() {
 		// A codec may encode equal inputs differently, so a conflict then proves nothing.
-		if refused.Code == "STALE" || c.cfg.Codec == nil && conflictsWithItself(refused, Info(ctx).Job, q.Key, jobKey) {
+		if refused.Code == "STALE" || (c.cfg.Codec == nil && conflictsWithItself(refused, Info(ctx).Job, q.Key, jobKey)) {
 			return "", replay.ErrMessageChanged
 		}
 		if limit := limitOf(refused, timeout); limit != nil {

@@ -20,7 +20,7 @@ func TestSend_WaitsAtAFullBufferHoweverItIsWorded(t *testing.T) {
 		{info: &apiv1.ErrorInfo{Subcode: subcode.Other, Message: older}},
 	} {
 		c.info.Code = "TOO_LARGE"
-		if limit := limitOf(apiError(c.info), 0); (limit != nil) != c.waits || c.waits && limit.inbox != c.inbox {
+		if limit := limitOf(apiError(c.info), 0); (limit != nil) != c.waits || (c.waits && limit.inbox != c.inbox) {
 			t.Errorf("%v: got %#v", c.info, limit)
 		}
 	}

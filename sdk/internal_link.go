@@ -125,7 +125,7 @@ func (linkedClients) Submit(ctx context.Context, c *Client, jobs []*apiv1.Job) [
 // try whose response was lost.
 func (p *submission) mayExist() bool {
 	var api *APIError
-	if errors.Is(p.err, ErrOutcomeUnknown) || errors.As(p.err, &api) && api.Code == "INTERNAL" {
+	if errors.Is(p.err, ErrOutcomeUnknown) || (errors.As(p.err, &api) && api.Code == "INTERNAL") {
 		return true
 	}
 	return p.flight.Load().isUnknown()

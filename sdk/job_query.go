@@ -277,7 +277,7 @@ func Attributes(all map[string]string) SubmitOption {
 // removes an attribute. Searches see the change when the call returns. It panics outside a task.
 func SetAttributes(ctx context.Context, all map[string]string) error {
 	a := attemptOf(ctx, "SetAttributes")
-	if f := a.function.Load(); f != nil && (f.Strict() && f.replaying.Load() || replay.IsDry(ctx)) {
+	if f := a.function.Load(); f != nil && ((f.Strict() && f.replaying.Load()) || replay.IsDry(ctx)) {
 		return nil // they were set before the next entry, and may have later values by now
 	}
 	if err := a.tellJob(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
@@ -315,7 +315,7 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 func publish(ctx context.Context, view string, v any) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
-	if x := replay.Of(ctx); err == nil && (x == nil || ctx.Err() != nil && !replay.IsDry(ctx) || !x.DeferView(view, doc)) {
+	if x := replay.Of(ctx); err == nil && (x == nil || (ctx.Err() != nil && !replay.IsDry(ctx)) || !x.DeferView(view, doc)) {
 		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
 	}
 	if err != nil {
@@ -406,7 +406,7 @@ func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Se
 			if err == nil {
 				shown := update.Shown
 				// Two values can be published in one millisecond.
-				if shown == nil || shown.AtMs == last.GetAtMs() && bytes.Equal(shown.Value, last.GetValue()) {
+				if shown == nil || (shown.AtMs == last.GetAtMs() && bytes.Equal(shown.Value, last.GetValue())) {
 					continue
 				}
 				last = shown

@@ -105,7 +105,7 @@ func (a *attempt) keyIn(ctx context.Context) string {
 	if a.function.Load() == nil {
 		return key
 	}
-	if step, own := replay.StepOf(ctx); own || step != nil && a.core().strict {
+	if step, own := replay.StepOf(ctx); own || (step != nil && a.core().strict) {
 		return key + step.KeySuffix()
 	}
 	if x := replay.Of(ctx); x != nil {
@@ -193,7 +193,7 @@ func (s *session) setAwaited(a *attempt, job string, waits bool) {
 	} else {
 		a.awaits--
 	}
-	if !s.runs(a) || !waits && a.awaits > 0 {
+	if !s.runs(a) || (!waits && a.awaits > 0) {
 		return
 	}
 	p := a.copyProgress()

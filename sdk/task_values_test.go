@@ -19,7 +19,7 @@ func TestShapeOfValue(t *testing.T) {
 		}
 	}
 	wide := `{"` + strings.Repeat("é", 1000) + `":1}`
-	if got := shapeOfValue([]byte(wide)); len(got) > shapeText+3 || !strings.HasSuffix(got, "é…") && !strings.HasSuffix(got, `"é…`) {
+	if got := shapeOfValue([]byte(wide)); len(got) > shapeText+3 || (!strings.HasSuffix(got, "é…") && !strings.HasSuffix(got, `"é…`)) {
 		t.Errorf("a long one is %d bytes, %s", len(got), got)
 	}
 }

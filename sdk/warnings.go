@@ -144,7 +144,7 @@ func (a *awaiter) diagnoseAt(due time.Time) {
 		due = d.notBefore
 	}
 	switch {
-	case d.running || d.denied || !d.due.IsZero() && !due.Before(d.due):
+	case d.running || d.denied || (!d.due.IsZero() && !due.Before(d.due)):
 		return
 	case d.timer == nil:
 		d.timer = time.AfterFunc(time.Until(due), a.diagnose)

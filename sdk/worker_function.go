@@ -87,7 +87,7 @@ func functionHandler(h Handler) Handler {
 
 // failureOf completes the failure of a function's attempt with the step that has caused it.
 func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
-	if !failure.Snooze && failure.RateLimitedMs == 0 || failure.Error.GetType() == errorMessageWaits {
+	if (!failure.Snooze && failure.RateLimitedMs == 0) || failure.Error.GetType() == errorMessageWaits {
 		failure.Step = f.failedStep
 	}
 }
@@ -318,7 +318,7 @@ type journalWrite struct {
 // answerWrite lets the function of an acknowledged write continue. Precondition: mu is held.
 func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
 	// A lease that has already run out would not stop a function that has just become exclusive.
-	w.yield = withoutSlot || s.draining || w.attempt.compensated && s.leaseOver()
+	w.yield = withoutSlot || s.draining || (w.attempt.compensated && s.leaseOver())
 	close(w.answered)
 }
 

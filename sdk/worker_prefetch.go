@@ -103,7 +103,7 @@ func (l *lane) take(a *attempt) {
 func (s *session) freeSlot(a *attempt, took time.Duration) *attempt {
 	s.unwatch(a)
 	l := a.lane
-	if l == nil || !a.hasSlot && a.function.Load() == nil {
+	if l == nil || (!a.hasSlot && a.function.Load() == nil) {
 		return nil
 	}
 	if a.hasSlot {
@@ -280,7 +280,7 @@ func (s *session) resume(w *journalWrite) {
 // isOver reports whether the attempt of an acknowledged write has ended. Precondition: mu is held.
 func (s *session) isOver(w *journalWrite) bool {
 	a := w.attempt
-	return w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil) || a.leaseLost.Load() || s.running[a.fence] != a
+	return (w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil)) || a.leaseLost.Load() || s.running[a.fence] != a
 }
 
 // suspend turns prefetching off until a measurement finds short tasks again, and halves it for an

@@ -150,7 +150,7 @@ func (s *session) sendAll(l *workLink, ended <-chan error) error {
 	beat := false
 	for {
 		for m := s.take(beat); m != nil; m = s.take(false) {
-			if err := l.stream.Send(m); errors.Is(err, io.EOF) || err != nil && l.ctx.Err() != nil {
+			if err := l.stream.Send(m); errors.Is(err, io.EOF) || (err != nil && l.ctx.Err() != nil) {
 				return <-ended // Receive returns the reason
 			} else if err != nil {
 				return err
@@ -206,7 +206,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &apiv1.WorkRequest{}
-	if beat || s.beatSent.IsZero() && s.unconfirmed() {
+	if beat || (s.beatSent.IsZero() && s.unconfirmed()) {
 		s.addHeartbeat(m)
 	}
 	s.takeReports(m)
@@ -230,7 +230,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.
 	due := s.logs.due
 	s.logs.due = false
-	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || due && m.Progress != nil
+	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || (due && m.Progress != nil)
 	if !news && !beat && !m.Heartbeat && m.Prefetch == nil && m.Slots == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p

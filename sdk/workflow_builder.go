@@ -144,7 +144,7 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 	}
 	b.failAll(at, s.errs)
 	s.options.PartitionAs = spec.core.partitionType(s.options.PartitionBy)
-	s.options.Durable = spec.core.function || spec.merge != nil && spec.merge.function
+	s.options.Durable = spec.core.function || (spec.merge != nil && spec.merge.function)
 	b.defaults.unset = append(b.defaults.unset, s.unset...)
 	step := dag.Step{
 		Name: b.stepName(at, s.name, spec.core.name), Kind: spec.kind,

@@ -77,7 +77,7 @@ func dependencies(s *dag.Step) (readsInput, follows bool) {
 }
 
 func refersToInput(e *dag.Expr) bool {
-	return e.Op == dag.OpInput || e.Of != nil && refersToInput(e.Of) ||
+	return e.Op == dag.OpInput || (e.Of != nil && refersToInput(e.Of)) ||
 		slices.ContainsFunc(e.Any, func(x dag.Expr) bool { return refersToInput(&x) }) ||
 		slices.ContainsFunc(e.Fields, func(f dag.Field) bool { return refersToInput(&f.Of) })
 }

@@ -153,7 +153,7 @@ func (m typeMaker) trial(t *testing.T) (tr trial, ok bool) {
 		if field.Kind() == reflect.Pointer {
 			field = field.Elem()
 		}
-		if field.Kind() != reflect.Struct || !f.Anonymous && m.IntN(2) == 0 { // otherwise one Pick goes deeper
+		if field.Kind() != reflect.Struct || (!f.Anonymous && m.IntN(2) == 0) { // otherwise one Pick goes deeper
 			part := slices.Clone(tr.path[from:])
 			picks = append(picks, selector.Func{Owner: owner, Call: func(v any) any { return fieldAt(reflect.ValueOf(v), part).Addr().Interface() }})
 			owner, from = field, len(tr.path)
@@ -270,7 +270,7 @@ func TestSwitch_TakesTheBranchThatGoTakes(t *testing.T) {
 				seen[want]++
 				scanned, scanErr := graphChoice(g, indexedInput{doc: doc})
 				indexed, indexErr := graphChoice(g, indexedInput{doc: doc, index: new(dag.Index)})
-				if want != "" && scanned != want || indexed != scanned || fmt.Sprint(scanErr) != fmt.Sprint(indexErr) {
+				if (want != "" && scanned != want) || indexed != scanned || fmt.Sprint(scanErr) != fmt.Sprint(indexErr) {
 					t.Fatalf("seed %d: Go takes %q, the graph %q (%v), with an index %q (%v)\ntype %v\nfield %v, keys %v\nvalue %s",
 						seed, want, scanned, scanErr, indexed, indexErr, tr.owner, tr.path, tr.keys, doc)
 				}

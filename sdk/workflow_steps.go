@@ -56,7 +56,7 @@ func addEach(in anchor, at string, task *taskDef, opts []EachOption, settled boo
 			if settled && s.options.Tolerant() {
 				s.fail("EachSettled does not accept Tolerate: it already returns every failed item as a value")
 			}
-			if partial := s.options.Partial(); partial && (s.options.Tolerant() || s.options.Need > 0 && s.options.NeedMilli > 0) {
+			if partial := s.options.Partial(); partial && (s.options.Tolerant() || (s.options.Need > 0 && s.options.NeedMilli > 0)) {
 				s.fail("Need, NeedShare and Tolerate all set how many items may be missing: use only one of them")
 			}
 			if s.options.RunAll && (settled || s.options.Tolerant()) {

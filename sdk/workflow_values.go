@@ -306,7 +306,7 @@ func (o *origins) fromTasks(e *dag.Expr, path []string) bool {
 
 func (o *origins) stepFromTasks(s *dag.Step, path []string) bool {
 	switch {
-	case s == nil || s.Options.Settled && (len(path) == 0 || path[0] != "value"):
+	case s == nil || (s.Options.Settled && (len(path) == 0 || path[0] != "value")):
 		return false
 	case s.Kind == dag.StepSome:
 		return len(path) >= 2 && o.fromTasks(&s.Input, path[2:]) // below /values/0

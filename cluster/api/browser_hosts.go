@@ -53,6 +53,6 @@ func (s *server) withBrowserHosts(next http.Handler) http.Handler {
 func isBrowser(h http.Header) bool {
 	agent, language := h.Get("User-Agent"), h.Get("Accept-Language")
 	return h.Get("Origin") != "" || h.Get("Sec-Fetch-Site") != "" ||
-		language != "" && language != "*" || // Node.js sends *
-		strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell")
+		(language != "" && language != "*") || // Node.js sends *
+		(strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell"))
 }

@@ -61,7 +61,7 @@ func Guard(next http.Handler) http.Handler {
 
 func needsNoCertificate(r *http.Request) bool {
 	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || isHealthCheck(r.URL.Path) ||
-		strings.HasPrefix(r.URL.Path, wire.AnswerPath) || r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/")
+		strings.HasPrefix(r.URL.Path, wire.AnswerPath) || (r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/"))
 }
 
 // PlainRefused returns a handler that rejects plaintext requests to a TLS port.

@@ -158,7 +158,7 @@ func fillIn(m protoreflect.Message, job string, graph []byte, numbers bool) {
 			fillIn(m.Mutable(f).List().AppendMutable().Message(), job, graph, true)
 		case f.IsList() || f.IsMap():
 		case f.Message() != nil:
-			if m.Has(f) || f.Name() == "input" || numbers && f.Name() != "blob" {
+			if m.Has(f) || f.Name() == "input" || (numbers && f.Name() != "blob") {
 				fillIn(m.Mutable(f).Message(), job, graph, numbers)
 			}
 		case reflect.TypeOf(byName[f.Name()]) == reflect.TypeOf(m.Get(f).Interface()):

@@ -446,7 +446,7 @@ func TestHooks_AGitHubSourceTakesGitHubsLargestMessage(t *testing.T) {
 			h.Set("X-GitHub-Event", "push")
 			h.Set("X-Hub-Signature-256", githubSum(hookSecret, body))
 		})
-		if status != c.status || status == http.StatusAccepted && !strings.HasSuffix(w.input(answer["job"].(string)), body+"}") {
+		if status != c.status || (status == http.StatusAccepted && !strings.HasSuffix(w.input(answer["job"].(string)), body+"}")) {
 			t.Errorf("%d bytes: %d %v", c.bytes, status, answer)
 		}
 	}

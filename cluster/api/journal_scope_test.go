@@ -62,7 +62,7 @@ func TestScope_OfTheSubmitterHoldsForFunctions(t *testing.T) {
 					t.Fatal(err)
 				}
 				ack := compensateIn(t, clientAs(w.leader.url, "root"), "a", queue)
-				if ack.Accepted != allowed || !allowed && !strings.Contains(ack.Message, "outside the scope") {
+				if ack.Accepted != allowed || (!allowed && !strings.Contains(ack.Message, "outside the scope")) {
 					t.Errorf("the write is answered with %v", ack)
 				}
 			})

@@ -52,7 +52,7 @@ func requireContentType(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 		if r.Method != http.MethodPost ||
-			kind != "" && kind != "application/x-www-form-urlencoded" && !strings.HasPrefix(kind, "text/") {
+			(kind != "" && kind != "application/x-www-form-urlencoded" && !strings.HasPrefix(kind, "text/")) {
 			next.ServeHTTP(w, r)
 			return
 		}

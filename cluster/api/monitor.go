@@ -160,7 +160,7 @@ func addRetry(g *apiv1.RetryGroup, job string, r fsm.RetryView, allJobs bool) {
 	if len(g.Tasks) < maxRetryTasks && !slices.Contains(g.Tasks, r.Task) {
 		g.Tasks = append(g.Tasks, r.Task)
 	}
-	if n := len(g.Jobs); n == 0 || g.Jobs[n-1] != job && (allJobs || n < maxRetryExamples) {
+	if n := len(g.Jobs); n == 0 || (g.Jobs[n-1] != job && (allJobs || n < maxRetryExamples)) {
 		g.Jobs = append(g.Jobs, job)
 	}
 }
@@ -203,7 +203,7 @@ func (s *server) historyKey(ctx context.Context, q *apiv1.GetHistoryRequest) (hi
 		return history.Key{}, err
 	}
 	switch {
-	case q.GetQueue() != "" && q.GetTask() != "" || q.GetCluster() && q.GetQueue()+q.GetTask() != "":
+	case (q.GetQueue() != "" && q.GetTask() != "") || (q.GetCluster() && q.GetQueue()+q.GetTask() != ""):
 		return history.Key{}, convert.Invalid("give at most one of queue, task and cluster")
 	case q.GetRangeMs() < 0:
 		return history.Key{}, convert.Invalid("range_ms must not be negative")

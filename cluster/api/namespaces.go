@@ -120,7 +120,7 @@ func (s *server) PurgeReplies(
 			if err != nil {
 				return nil, err
 			}
-			if n := len(q.GetPageToken()); q.GetMinAgeMs() < 0 || n != 0 && n != len(fsm.JobID{}) {
+			if n := len(q.GetPageToken()); q.GetMinAgeMs() < 0 || (n != 0 && n != len(fsm.JobID{})) {
 				return nil, convert.Refuse(fsm.CodeInvalid, "the minimum age must not be negative, and the page token must come from the previous response")
 			}
 			c := &fsmpb.PurgeReplies{Namespace: name, MinAgeMs: q.GetMinAgeMs(), After: q.GetPageToken()}

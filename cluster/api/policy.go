@@ -99,7 +99,7 @@ func ruleOf(r *http.Request, pages string) authz.Rule {
 // or a request for static content that is the same in every cluster.
 func needsNoToken(r *http.Request, pages string) bool {
 	return needsNoCertificate(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || isReflection(r.URL.Path) ||
-		pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")
+		(pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/"))
 }
 
 // authorize rejects a request that its caller may not make. The handlers call it, rather than a

@@ -208,7 +208,7 @@ func TestScope_HoldsForPlans(t *testing.T) {
 		for _, input := range [][]byte{direct, plan(expand, direct)} {
 			id, code := submitJob(t, team, &apiv1.Job{Graph: expand, Input: &apiv1.Value{Inline: input}})
 			res, err := team.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, WaitMs: 100}))
-			if err != nil || res.Msg.Job.State != want || want == "FAILURE" && !strings.Contains(res.Msg.Job.String(), "outside the scope") {
+			if err != nil || res.Msg.Job.State != want || (want == "FAILURE" && !strings.Contains(res.Msg.Job.String(), "outside the scope")) {
 				t.Errorf("a plan in %q: %q, %v, %v; want %s", queue, code, res, err, want)
 			}
 		}

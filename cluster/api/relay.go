@@ -44,7 +44,7 @@ func (s *server) withRelay(next http.Handler) http.Handler {
 			w.Header().Set(wire.FollowerHeader, "1")
 		}
 		member := r.Header.Get(wire.NodeHeader)
-		if member == "" && !isLeaderStream(r.URL.Path) || r.Header.Get(authz.ForwardedHeader) != "" {
+		if (member == "" && !isLeaderStream(r.URL.Path)) || r.Header.Get(authz.ForwardedHeader) != "" {
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -24,7 +24,7 @@ func TestSetSchedule_EveryStepOfTheWeekTicks(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := res.Msg.GetSchedule()
-			if got := s.GetSchedule().GetCron(); want != "" && got != want || s.GetNextTickMs() == 0 || s.GetNote() != "" {
+			if got := s.GetSchedule().GetCron(); (want != "" && got != want) || s.GetNextTickMs() == 0 || s.GetNote() != "" {
 				t.Errorf("%s is stored as %q with next tick %d and note %q", text, got, s.GetNextTickMs(), s.GetNote())
 			}
 		}

@@ -245,7 +245,7 @@ func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 	}
 	for {
 		req, err := stream.Receive()
-		if errors.Is(err, io.EOF) || err != nil && serving.Err() != nil {
+		if errors.Is(err, io.EOF) || (err != nil && serving.Err() != nil) {
 			return nil // a clean end means that no message was accepted since the last response
 		}
 		if err != nil {

@@ -253,7 +253,7 @@ func oneDelivery(v *fsm.View, ns string, q *apiv1.ListDeliveriesRequest) (*apiv1
 		return nil, err
 	}
 	for _, p := range endpoints {
-		if p.ID != ref.Endpoint || q.GetEndpoint() != "" && q.GetEndpoint() != p.Name {
+		if p.ID != ref.Endpoint || (q.GetEndpoint() != "" && q.GetEndpoint() != p.Name) {
 			continue
 		}
 		d, err := v.Delivery(ns, p.Name, ref)

@@ -87,7 +87,7 @@ func (w *workerConn) watchSends(send func(*apiv1.WorkResponse) error) func(*apiv
 
 // detach ends a Work stream. A worker that has stopped reading may only be busy.
 func (w *workerConn) detach(transfer *capacity.Transfer) {
-	if w.stalled || transfer != nil && transfer.Aborted() {
+	if w.stalled || (transfer != nil && transfer.Aborted()) {
 		w.out.Abandon()
 	} else {
 		w.out.Detach()
@@ -149,7 +149,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	s.signalTypes.Note(eng, welcome.Key, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
-	if announcement != nil && (!announces || welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session)) {
+	if announcement != nil && (!announces || (welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session))) {
 		w.unannounced = announcement
 	}
 	return w, &apiv1.Welcome{

@@ -61,7 +61,7 @@ func (p *countedPoller) send(request string, work *apiv1.WorkRequest, revokes in
 	res := p.count(request, func() (*connect.Response[apiv1.WorkResponse], error) {
 		return p.client.SendWork(p.w.t.Context(), connect.NewRequest(q))
 	})
-	if len(res.Revokes) != revokes || len(work.Reports) > 0 && !res.Acks[0].Accepted {
+	if len(res.Revokes) != revokes || (len(work.Reports) > 0 && !res.Acks[0].Accepted) {
 		p.w.t.Fatalf("%s: %v", request, res)
 	}
 }

@@ -56,7 +56,7 @@ func FuzzFolder(f *testing.F) {
 		}
 		member, memberErr := readMember(dir)
 		got, err := certs.OpenNode(dir, "n1")
-		if err == nil && (!bytes.Equal(got.Current().Cert.Leaf.RawTBSCertificate, signed) || memberErr == nil && member.Name != "n1") {
+		if err == nil && (!bytes.Equal(got.Current().Cert.Leaf.RawTBSCertificate, signed) || (memberErr == nil && member.Name != "n1")) {
 			t.Fatalf("the node starts with another certificate, of %v", member)
 		}
 	})

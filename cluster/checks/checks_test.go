@@ -80,7 +80,7 @@ func TestChecks_NamesTheNodeWithASlowDisk(t *testing.T) {
 		for _, f := range nodeSync(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: c.leader, Disk: c.disk}) {
 			got += strings.Join([]string{f.Result, f.About, f.Says, f.Next}, " ")
 		}
-		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		if !strings.HasPrefix(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

@@ -39,7 +39,7 @@ func (b bulkAction) appliesTo(j *apiv1.JobStatus) bool {
 
 // offeredFor reports whether the action may apply to the jobs of a filter, which must not be empty.
 func (b bulkAction) offeredFor(f filter) bool {
-	return slices.Contains(b.States, f.State) || f.State == "" && f.Narrowed()
+	return slices.Contains(b.States, f.State) || (f.State == "" && f.Narrowed())
 }
 
 var (
@@ -186,7 +186,7 @@ func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, err
 	f := filterOf(form)
 	ids := form["job"]
 	b, ok := bulks[form.Get("act")]
-	if !ok || len(ids) > maxRows || len(ids) > 0 && b.each == nil {
+	if !ok || len(ids) > maxRows || (len(ids) > 0 && b.each == nil) {
 		return "", notFound("unknown action")
 	}
 	if len(ids) > 0 {

@@ -35,7 +35,7 @@ func decoderOf(r *http.Request) (address, origin string) {
 
 func decoderURL(text string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || !decoderHost.MatchString(u.Host) {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.User != nil || !decoderHost.MatchString(u.Host) {
 		return nil, errors.New("the decoder must be a URL, such as https://decoder.example/ or http://127.0.0.1:8700/")
 	}
 	return u, nil

@@ -9,7 +9,7 @@ import (
 // altersLayout reports whether r changes the direction of the text after it, or starts a new line
 // or paragraph where a newline would not.
 func altersLayout(r rune) bool {
-	return r >= '\u2028' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069'
+	return (r >= '\u2028' && r <= '\u202e') || (r >= '\u2066' && r <= '\u2069')
 }
 
 // escapeDirection shows such characters in a rendered page as the command line does, as in \u202e.

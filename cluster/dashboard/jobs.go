@@ -68,7 +68,7 @@ func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsVie
 			Here: f.State == s,
 		}
 		// RUNNING is the sum of several tabs.
-		if t.Here || !slices.Contains(rareStates, s) || s != "RUNNING" && (t.Count > 0 || !v.Counted) {
+		if t.Here || !slices.Contains(rareStates, s) || (s != "RUNNING" && (t.Count > 0 || !v.Counted)) {
 			v.Tabs = append(v.Tabs, t)
 		}
 	}

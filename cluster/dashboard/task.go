@@ -145,7 +145,7 @@ func shardOf(text string) (*uint64, error) {
 // stepOf finds a step by name. "" selects the step of a job that has only one.
 func stepOf(j *apiv1.JobStatus, name string) (*apiv1.StepStatus, error) {
 	for _, s := range j.GetSteps() {
-		if s.GetName() == name || name == "" && len(j.GetSteps()) == 1 {
+		if s.GetName() == name || (name == "" && len(j.GetSteps()) == 1) {
 			return s, nil
 		}
 	}

@@ -146,7 +146,7 @@ func (d *dashboard) readStepValues(ctx context.Context, v *taskView, cache *item
 	} else if hasInput(v.Job, v.Step) {
 		v.Input, _ = d.stepValue(ctx, of)
 	}
-	if of.Shard != nil || v.State == "SUCCESS" || v.State == "UNDONE" || v.Step.GetKind() == "map" && v.Step.GetSucceeded() > 0 {
+	if of.Shard != nil || v.State == "SUCCESS" || v.State == "UNDONE" || (v.Step.GetKind() == "map" && v.Step.GetSucceeded() > 0) {
 		of.Result = true
 		v.Result, _ = d.stepValue(ctx, of) // there may be none
 	}

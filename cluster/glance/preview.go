@@ -114,7 +114,7 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 func WantsSample(samples []*apiv1.BulkSample, match string) bool {
 	const minSamples, maxSamples = 3, 8
 	sameWord := func(s *apiv1.BulkSample) bool { return s.GetMatch() == match }
-	return len(samples) < minSamples || len(samples) < maxSamples && !slices.ContainsFunc(samples, sameWord)
+	return len(samples) < minSamples || (len(samples) < maxSamples && !slices.ContainsFunc(samples, sameWord))
 }
 
 // Unsearched says that a search has left out some jobs, of which one is named, and why.

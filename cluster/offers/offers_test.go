@@ -20,7 +20,7 @@ func TestMissing_SaysWhatIsMeant(t *testing.T) {
 		{"mail.send", "other"}: "add the queue to a worker",
 		{"report", "slow"}:     `no connected worker runs task "report": the job waits`,
 	} {
-		if got := need.Missing(workers); want == "" && got != "" || !strings.Contains(got, want) {
+		if got := need.Missing(workers); (want == "" && got != "") || !strings.Contains(got, want) {
 			t.Errorf("%v: %q, not %q", need, got, want)
 		}
 	}

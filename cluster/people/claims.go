@@ -44,7 +44,7 @@ func (c claims) emailVerified() bool { return c.is("email_verified") || c.is("xm
 // in more than 200 groups.
 func (c claims) omits(name string) bool {
 	elsewhere, _ := c["_claim_names"].(map[string]any)
-	return elsewhere[name] != nil || name == "groups" && c.is("hasgroups")
+	return elsewhere[name] != nil || (name == "groups" && c.is("hasgroups"))
 }
 
 // person identifies the user of a verified ID token. What the token lacks comes from UserInfo.

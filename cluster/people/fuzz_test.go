@@ -27,7 +27,7 @@ func FuzzTake(f *testing.F) {
 	)}.Fuzz(f, func(t *testing.T, header []byte) {
 		r := &http.Request{Header: http.Header{"Cookie": {string(header)}}}
 		sent, err := r.Cookie("session")
-		if who, ok := readCookie[string](ours, r, "session"); ok != (err == nil && sent.Value == good) || ok && who != "ann" {
+		if who, ok := readCookie[string](ours, r, "session"); ok != (err == nil && sent.Value == good) || (ok && who != "ann") {
 			t.Fatalf("%q, %t", who, ok)
 		}
 	})

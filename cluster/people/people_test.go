@@ -68,7 +68,7 @@ func TestProxy_OnlyItsOwnWordCounts(t *testing.T) {
 		r.Header.Set("X-Groups", "staff, eu,,")
 		r.Header.Add("X-Forwarded-For", "6.6.6.6, 192.0.2.1")
 		who, ok := p.Who(r)
-		if ok != (c.want != "") || who.Name != c.want || ok && !slices.Equal(who.Groups, []string{"staff", "eu"}) {
+		if ok != (c.want != "") || who.Name != c.want || (ok && !slices.Equal(who.Groups, []string{"staff", "eu"})) {
 			t.Errorf("%s says %q: %v, %v", c.from, c.users, who, ok)
 		}
 		if from := p.From(r); (from == "192.0.2.1") != (c.from == "10.0.0.7:1" || c.from == "[::ffff:10.0.0.7]:1") {

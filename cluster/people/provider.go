@@ -63,9 +63,9 @@ func (p *Provider) Open() error {
 	at, err := url.Parse(p.Address)
 	issuer, issuerErr := url.Parse(p.Issuer)
 	switch {
-	case err != nil || at.Scheme != "https" && at.Scheme != "http" || at.Host == "" || !strings.HasSuffix(at.Path, "/"):
+	case err != nil || (at.Scheme != "https" && at.Scheme != "http") || at.Host == "" || !strings.HasSuffix(at.Path, "/"):
 		return fmt.Errorf("the dashboard URL must be its public URL and end with a slash, such as https://fanfold.example.com/ui/, not %q", p.Address)
-	case issuerErr != nil || issuer.Scheme != "https" && issuer.Scheme != "http" || issuer.Host == "":
+	case issuerErr != nil || (issuer.Scheme != "https" && issuer.Scheme != "http") || issuer.Host == "":
 		return fmt.Errorf("the issuer must be a URL, such as https://accounts.example.com, not %q", p.Issuer)
 	case p.ClientID == "" || p.ClientSecret == "":
 		return errors.New("both a client ID and a client secret are required")

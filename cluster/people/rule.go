@@ -54,7 +54,7 @@ func checkSubject(who string) error {
 func (s subject) matches(who Person) bool {
 	switch s.kind {
 	case user:
-		return s.name == who.Name || strings.Contains(s.name, "@") && lower(s.name) == lower(who.Name)
+		return s.name == who.Name || (strings.Contains(s.name, "@") && lower(s.name) == lower(who.Name))
 	case domain:
 		return !who.NoDomain && strings.HasSuffix(lower(who.Name), "@"+lower(s.name))
 	case group:
@@ -66,7 +66,7 @@ func (s subject) matches(who Person) bool {
 }
 
 func (s subject) matchesGroup(name string) bool {
-	return s.isGroup() && name == s.name || s.kind == group && name == "/"+s.name // Keycloak sends paths
+	return (s.isGroup() && name == s.name) || (s.kind == group && name == "/"+s.name) // Keycloak sends paths
 }
 
 func (s subject) isGroup() bool { return s.kind == group || s.kind == userOrGroup }

@@ -55,7 +55,7 @@ type model struct {
 // unsynced data, reopens the log, and continues.
 func TestCrash_NothingAcknowledgedIsLost(t *testing.T) {
 	torn, lives := 0, 0
-	for seed := uint64(0); seed < 60 || torn < 3 && seed < 600; seed++ { // a crash of a disk in memory is by chance, whatever the seed
+	for seed := uint64(0); seed < 60 || (torn < 3 && seed < 600); seed++ { // a crash of a disk in memory is by chance, whatever the seed
 		rng := rand.New(rand.NewPCG(seed, 7))
 		disk, m := fresh(t), &model{cut: -1}
 		for range 12 {

@@ -37,7 +37,7 @@ const (
 
 // before reports whether p precedes q.
 func (p position) before(q position) bool {
-	return p.segment < q.segment || p.segment == q.segment && p.at < q.at
+	return p.segment < q.segment || (p.segment == q.segment && p.at < q.at)
 }
 
 // openMark reads the mark, and creates the file if it is missing.

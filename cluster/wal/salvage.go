@@ -60,10 +60,10 @@ func (s *salvager) load(number uint64) error {
 	for in.end < int64(len(content)) {
 		p := position{number, in.end}
 		h, sum, ok := validHeader(content[p.at:], p)
-		continues := h.previous == l.chain || p.at == 0 && len(l.segments) == 1
+		continues := h.previous == l.chain || (p.at == 0 && len(l.segments) == 1)
 		// A segment's header is never a torn tail: if it breaks the chain, earlier records are
 		// lost.
-		if !ok || p.at > 0 && !continues || !h.matches(content[p.at+headerBytes:]) {
+		if !ok || (p.at > 0 && !continues) || !h.matches(content[p.at+headerBytes:]) {
 			if !s.wasSynced(content, p) {
 				return nil
 			}

@@ -38,7 +38,7 @@ func TestSalvage_IgnoresEarlierDamageAndReportsEveryLoss(t *testing.T) {
 	check := func(what string, at position, harmless bool) {
 		t.Helper()
 		got, damage := salvagedTerms(t, fs, after)
-		if damage == nil && !slices.Equal(got, want) || damage != nil && harmless {
+		if (damage == nil && !slices.Equal(got, want)) || (damage != nil && harmless) {
 			t.Fatalf("%s at %v: terms %v, damage %v", what, at, got, damage)
 		}
 		if at.segment > needed.segment && len(got) < 3 {

@@ -240,7 +240,7 @@ func compareWithReleases(t *testing.T, kind string, have []string) {
 		}
 	}
 	if *recordRelease != "" {
-		added := slices.DeleteFunc(have, func(entry string) bool { return released[entry] || kind == "go" && !isSupported(entry) })
+		added := slices.DeleteFunc(have, func(entry string) bool { return released[entry] || (kind == "go" && !isSupported(entry)) })
 		file := fmt.Sprintf("%s/%s.%s.txt", releasedDir, *recordRelease, kind)
 		if _, err := os.Stat(file); err == nil {
 			t.Fatalf("%s exists already", file)

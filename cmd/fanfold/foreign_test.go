@@ -72,7 +72,7 @@ func plantForeignFiles(t *testing.T, slow bool) {
 	staging := startListeningNode(t)
 	for _, row := range foreignRows() {
 		for _, layout := range []string{"plain", "linked"} {
-			if slow != (row.slow || row.costly && layout == "linked") {
+			if slow != (row.slow || (row.costly && layout == "linked")) {
 				continue
 			}
 			t.Run(row.name+"/"+layout, func(t *testing.T) {

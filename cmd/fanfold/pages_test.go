@@ -38,7 +38,7 @@ func pageScript(page string, transcripts bool) (script string, commands int) {
 		line, indented := strings.CutPrefix(strings.TrimRight(line, "\r\n"), "    ")
 		command, transcript := strings.CutPrefix(line, "$ ")
 		switch {
-		case call != "" || indented && strings.HasPrefix(line, "curl "):
+		case call != "" || (indented && strings.HasPrefix(line, "curl ")):
 			call += " " + strings.TrimSpace(line)
 			if strings.Count(call, "'")%2 == 0 {
 				fmt.Fprintf(&b, "%s\n", strings.TrimSpace(scriptCommand(call)))

@@ -136,7 +136,7 @@ func scriptEdits(ts *testscript.TestScript, _ bool, args []string) {
 			kept = kept || keptSome.MatchString(stderr)
 			want, err := e.command("sh", "-c", reference).Output()
 			ts.Check(err)
-			if ok && !slices.Equal(sorted(stdout), sorted(string(want))) || !ok && control == "none" {
+			if (ok && !slices.Equal(sorted(stdout), sorted(string(want)))) || (!ok && control == "none") {
 				ts.Fatalf("after\n%s\nthe output is\n%swant\n%s", strings.Join(e.history, "\n"), stdout, want)
 			}
 			if round > 0 && e.rng.IntN(4) > 0 { // the first round has no edits, and so must keep results

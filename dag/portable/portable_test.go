@@ -120,7 +120,7 @@ func TestMarshal_WritesTheBytesOfGo126(t *testing.T) {
 			var want bytes.Buffer
 			library := json.NewEncoder(&want)
 			library.SetEscapeHTML(i == 0)
-			if err != nil || hasOldJSON && (library.Encode(v) != nil || string(got)+"\n" != want.String()) {
+			if err != nil || (hasOldJSON && (library.Encode(v) != nil || string(got)+"\n" != want.String())) {
 				t.Fatalf(" got %q (%v)\nwant %q", got, err, &want)
 			}
 			all = append(all, got...)

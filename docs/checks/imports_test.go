@@ -284,7 +284,7 @@ func checkBans(layer, target string, report func(why string)) {
 	for _, b := range bans {
 		if b.layer == layer && slices.ContainsFunc(b.what, func(what string) bool {
 			prefix, tree := strings.CutSuffix(what, "/...")
-			return what == target || what == "outside" && outside || tree && strings.HasPrefix(target, prefix+"/")
+			return what == target || (what == "outside" && outside) || (tree && strings.HasPrefix(target, prefix+"/"))
 		}) {
 			report(b.why)
 		}
@@ -364,7 +364,7 @@ func TestImports_ViolationsAreFound(t *testing.T) {
 		{"sdk/a.go", `package sdk; import (`, "a.go:1:"},
 	} {
 		problems := readImportRules(t).checkFile(test.name, []byte(test.src))
-		if got := strings.Join(problems, "\n"); test.want == "" && got != "" || !strings.Contains(got, test.want) {
+		if got := strings.Join(problems, "\n"); (test.want == "" && got != "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: %s\n got %q\nwant %q", test.name, test.src, got, test.want)
 		}
 	}

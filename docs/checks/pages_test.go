@@ -80,7 +80,7 @@ func files(t *testing.T, suffix string) (all []string) {
 		}
 		rel = filepath.ToSlash(rel)
 		switch {
-		case d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(rel, ".") && rel != "."):
+		case d.IsDir() && (d.Name() == "testdata" || (strings.HasPrefix(rel, ".") && rel != ".")):
 			return filepath.SkipDir
 		case !d.IsDir() && strings.HasSuffix(rel, suffix):
 			all = append(all, rel)

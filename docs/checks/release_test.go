@@ -18,7 +18,7 @@ var release = flag.Bool("release", false, "build a release, and install and run 
 
 // TestRelease_EachPieceInstallsAndRuns builds a release for this machine, and installs and runs it.
 func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
-	if !*release && !testrun.Nightly() || runtime.GOOS != "linux" {
+	if (!*release && !testrun.Nightly()) || runtime.GOOS != "linux" {
 		t.Skip("builds the program three times, for Linux: pass -release")
 	}
 	tools := []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm", "gem", "dotnet", "zip", "unzip"}

@@ -58,7 +58,7 @@ func strayFiles(root fs.FS, names []string) (problems []string) {
 		switch {
 		case !strings.HasPrefix(top, ".") && !slices.Contains(topLevel, top):
 			problems = append(problems, fmt.Sprintf("%s does not belong at the top level", top))
-		case len(data) > maxAssetBytes || len(data) > maxFileBytes && !isAsset:
+		case len(data) > maxAssetBytes || (len(data) > maxFileBytes && !isAsset):
 			problems = append(problems, fmt.Sprintf("%s is too large: %d bytes", name, len(data)))
 		case bytes.IndexByte(data, 0) >= 0 && !isAsset:
 			problems = append(problems, fmt.Sprintf("%s is binary, and not a listed asset", name))

@@ -46,7 +46,7 @@ func Adopt(t *txn.Tx, c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
 		return a
 	}
 	b, j := loadBatch(t, id), t.Job(a.Job)
-	if b == nil || j == nil && t.Get(keyMember(id, a.Job)) != nil || j != nil && slices.Contains(batchesOf(j), id) {
+	if b == nil || (j == nil && t.Get(keyMember(id, a.Job)) != nil) || (j != nil && slices.Contains(batchesOf(j), id)) {
 		return a // the batch is gone, or already has the job
 	}
 	if r := MayJoin(t, c, o.Batch); r != nil {

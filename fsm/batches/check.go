@@ -56,7 +56,7 @@ func (c Checker) Check() {
 		if got := (counts{b.total, b.live, b.succeeded, b.failed, b.canceled}); got != *n && !b.deleting {
 			c.Bad("batch %s has %+v and says %+v", b.id, *n, got)
 		}
-		if b.state == record.BatchClosed && b.live == 0 || b.state == record.BatchSuccess && b.succeeded != b.total {
+		if (b.state == record.BatchClosed && b.live == 0) || (b.state == record.BatchSuccess && b.succeeded != b.total) {
 			c.Bad("batch %s is %s with %+v", b.id, b.state, *n)
 		}
 		for i := range numCallbacks {

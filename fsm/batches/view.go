@@ -90,7 +90,7 @@ func (v View) Batches(namespace string, state record.BatchState, after record.Ba
 	}
 	for ; ok; ok = it.Prev() {
 		b := decodeBatch(record.BatchID(it.Key()[1:]), bytes.Clone(it.Value()))
-		if b.deleting || b.namespace != namespace || state != 0 && state != b.state {
+		if b.deleting || b.namespace != namespace || (state != 0 && state != b.state) {
 			continue
 		}
 		if len(all) == limit {

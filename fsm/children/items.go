@@ -77,7 +77,7 @@ func FireMany(t *txn.Tx, ref record.TaskRef) {
 // item is left.
 func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && MayStart(t, j, m.Live) {
+	for len(m.deferred) > 0 || (m.Next < m.Total && m.Live < maxLive && MayStart(t, j, m.Live)) {
 		if t.Spent() {
 			workflow.AdvanceChildren(t, ref)
 			return
@@ -96,7 +96,7 @@ func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 			return
 		}
 		m = ManyOf(t, ref)
-		if m == nil || m.Over || t.Since(meta.VersionFamily) && !waits(j, ref.Step) {
+		if m == nil || m.Over || (t.Since(meta.VersionFamily) && !waits(j, ref.Step)) {
 			return
 		}
 	}

@@ -32,7 +32,7 @@ func FuzzZoneRules(f *testing.F) {
 			}
 			for _, second := range []int64{1_325_200_000, 1_806_190_000, 4_000_000_000} {
 				at := time.Unix(second, 0).In(zone)
-				if next, prev := spec.Next(at), spec.Prev(at); !next.IsZero() && !next.After(at) || prev.After(at) {
+				if next, prev := spec.Next(at), spec.Prev(at); (!next.IsZero() && !next.After(at)) || prev.After(at) {
 					t.Fatalf("%s around %v: %v and %v", text, at, prev, next)
 				}
 			}

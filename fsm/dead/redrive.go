@@ -163,7 +163,7 @@ func (r *redrive) hasTimer() bool { return r.state == RedriveRunning && r.start.
 
 // inOtherPass reports whether the current pass leaves a job out.
 func (r *redrive) inOtherPass(scheduled bool) bool {
-	return r.pass == passUnscheduled && scheduled || r.pass == passScheduled && !scheduled
+	return (r.pass == passUnscheduled && scheduled) || (r.pass == passScheduled && !scheduled)
 }
 
 func (r *redrive) reject(why string) {
@@ -231,11 +231,11 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *refusal.Refusal) {
 	case !refusal.ValidName(c.Namespace):
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > maxJobs || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS ||
-		c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
+		(c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS):
 		return RedriveID{}, refusal.New(refusal.CodeInvalid,
 			"the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000",
 			maxJobs, redriveIntervalMS)
-	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
+	case (c.Discard && c.Reason == "") || len(c.Reason) > reasonMax:
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	case c.Discard && c.TopLevel:
 		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a redrive can retry top-level jobs, but cannot discard them: leave out one of the two options")
@@ -332,7 +332,7 @@ func FireRedrive(t *txn.Tx, id RedriveID, waits func(*txn.Tx, *job.Job) string) 
 	dead, scanned := nextDead(t, d, jobs)
 	steps, interrupted := 0, false
 	for n, e := range dead {
-		interrupted = steps >= redriveSteps || n > 0 && t.Spent()
+		interrupted = steps >= redriveSteps || (n > 0 && t.Spent())
 		if interrupted {
 			d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
 			break

@@ -19,7 +19,7 @@ func (h *Harness) Input(g txn.Grant) string {
 		h.T.Fatalf("input of %s: large %v, %v", g.Task, large, err)
 	}
 	many := []txn.Grant{g, g, g, g}
-	if err := h.M.LoadInputs(many, 64<<20); err != nil || many[3].Input != nil && string(many[3].Input) != string(doc) {
+	if err := h.M.LoadInputs(many, 64<<20); err != nil || (many[3].Input != nil && string(many[3].Input) != string(doc)) {
 		h.T.Fatalf("inputs of %s: %s (%v), the state has %s", g.Task, many[3].Input, err, doc)
 	}
 	if of, _, err := h.M.GrantInput(&g, 64<<20); err != nil || string(of) != string(doc) {

@@ -138,7 +138,7 @@ func (s *namespaceActivity) observe(jobs []*job.Job) {
 func (m *Machine) endApply() {
 	full := m.bufferFull(1) || worthEarlyCommit(m.Tx, &m.activity)
 	switch {
-	case m.isCheckDue() || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:
+	case m.isCheckDue() || m.bufferFull(maxBatches) || (m.Opts.OnFull == nil && full):
 		m.commit()
 		return
 	case full:

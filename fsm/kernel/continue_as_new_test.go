@@ -50,7 +50,7 @@ func TestAgain_IsTheSameJob(t *testing.T) {
 				if in := h.Input(r.Grants[0]); in != string(rune('0'+n-1)) {
 					t.Errorf("run %d gets %s", n, in)
 				}
-				if g := r.Grants[0]; int(g.Undone) < n-1 || n == 1 && g.Undone > 0 {
+				if g := r.Grants[0]; int(g.Undone) < n-1 || (n == 1 && g.Undone > 0) {
 					t.Errorf("run %d has the key %d", n, g.Undone)
 				}
 				h.Reopen()

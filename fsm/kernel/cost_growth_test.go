@@ -261,7 +261,7 @@ func (w *workload) submit(name string, g *dag.Graph, input string) {
 
 // wait fires the timers of the next ms milliseconds, and stops at the first grant.
 func (w *workload) wait(ms int64) {
-	for end := w.Now + ms; len(w.grants) == 0 && (w.Last.More || w.Last.NextDueMS != 0 && w.Last.NextDueMS <= end); w.do() {
+	for end := w.Now + ms; len(w.grants) == 0 && (w.Last.More || (w.Last.NextDueMS != 0 && w.Last.NextDueMS <= end)); w.do() {
 		if !w.Last.More {
 			w.Now = max(w.Now, w.Last.NextDueMS)
 		}

@@ -109,7 +109,7 @@ func (f *fleet) run(untilMS int64) {
 			next = min(next, due)
 		}
 		for i, r := range f.runs {
-			if r.endMS < next || r.endMS == next && first < 0 {
+			if r.endMS < next || (r.endMS == next && first < 0) {
 				next, first = r.endMS, i
 			}
 		}

@@ -42,7 +42,7 @@ func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
 			}
 			h.Reopen() // empties the job cache
 			g := h.Apply(fsmtest.OpenWorker("w", 1, "t")).Grants[0]
-			if got := h.Input(g); got != input || g.Input != nil && string(g.Input) != input {
+			if got := h.Input(g); got != input || (g.Input != nil && string(g.Input) != input) {
 				t.Errorf("the task gets %.20s, and with its lease %.20s", got, g.Input)
 			}
 			for range c.steps - 1 {
@@ -188,7 +188,7 @@ func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 			r = h.Apply(fsmtest.Complete(r.Grants[0], sized(c.out)))
 		}
 		f := r.Finished[0]
-		if doc, ok := f.Result(); ok != c.with || ok && string(doc) != h.Result(fsmtest.JobID("a")) {
+		if doc, ok := f.Result(); ok != c.with || (ok && string(doc) != h.Result(fsmtest.JobID("a"))) {
 			t.Errorf("%d steps, %d bytes: %t, %.20s", c.steps, c.out, ok, doc)
 		}
 		if f.Job != fsmtest.JobID("a") || f.State != record.JobSuccess || f.Namespace != "default" {

@@ -118,7 +118,7 @@ func TestNextResults_AFoldGetsAllThatIsThere(t *testing.T) {
 		}
 		return fmt.Sprint(i)
 	}
-	gap := func(i int) bool { return i%7 == 3 || i > 1200 && i < 2000 }
+	gap := func(i int) bool { return i%7 == 3 || (i > 1200 && i < 2000) }
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false // too slow for so many items
 	h.Apply(fsmtest.OpenWorker("w", fsmtest.BenchBatch, "t", "sum"))

@@ -271,7 +271,7 @@ func (s *naiveSession) idle(q string) uint64 {
 
 // freer reports whether s is preferred to o for a task of the queue.
 func (s *naiveSession) freer(o *naiveSession, q string) bool {
-	return s.idle(q) > o.idle(q) || s.idle(q) == o.idle(q) && s.free(q) > o.free(q)
+	return s.idle(q) > o.idle(q) || (s.idle(q) == o.idle(q) && s.free(q) > o.free(q))
 }
 
 // match makes all possible grants and returns them in order.
@@ -299,8 +299,8 @@ func (n *naive) matchOwn() (grants []string) {
 				}
 			}
 			t := n.first(q, own)
-			if t != nil && (best == nil || n.hasTaskLimit() && cmp.Or(cmp.Compare(t.rank(), best.rank()),
-				cmp.Compare(t.order, best.order)) < 0) {
+			if t != nil && (best == nil || (n.hasTaskLimit() && cmp.Or(cmp.Compare(t.rank(), best.rank()),
+				cmp.Compare(t.order, best.order)) < 0)) {
 				best, takers = t, own
 			}
 		}

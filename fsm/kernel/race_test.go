@@ -126,7 +126,7 @@ func TestRace_DoesNotDependOnTheOrderOfSkippedBranches(t *testing.T) {
 			}
 			h.Now++
 			h.Apply()
-			if j := h.Job(fsmtest.JobID("a")); j.State != want || want == record.JobFailure && j.Error.Err.Type != "fanfold.TooFew" {
+			if j := h.Job(fsmtest.JobID("a")); j.State != want || (want == record.JobFailure && j.Error.Err.Type != "fanfold.TooFew") {
 				t.Errorf("y taken: %s, order %v: the job is %s with %+v, want %s", taken, order, j.State, j.Error, want)
 			}
 		}

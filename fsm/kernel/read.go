@@ -61,9 +61,9 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	for i, c := range all {
 		if id, ok := record.JobIDOf(c.Job); ok && !m.RecentIDs.IsNew(id) {
 			j := m.Jobs[id]
-			known[i] = j != nil && !j.Purged || j == nil && get(record.KeyJob(id)) != nil
+			known[i] = (j != nil && !j.Purged) || (j == nil && get(record.KeyJob(id)) != nil)
 		}
-		known[i] = known[i] || c.Key != "" && get(record.KeyUserKey(submit.KeyHash(c.Namespace, c.Key))) != nil
+		known[i] = known[i] || (c.Key != "" && get(record.KeyUserKey(submit.KeyHash(c.Namespace, c.Key))) != nil)
 	}
 	return known, nil
 }
@@ -163,7 +163,7 @@ func (m *Machine) TaskInput(w io.Writer, d job.Committed, ref record.TaskRef) er
 		}
 		tk = job.DecodeTask(b)
 	}
-	if e := &s.Graph.Step(dag.StepID(ref.Step)).Input; tk != nil || e.Op != dag.OpInput && e.Op != dag.OpStep {
+	if e := &s.Graph.Step(dag.StepID(ref.Step)).Input; tk != nil || (e.Op != dag.OpInput && e.Op != dag.OpStep) {
 		// Use the value cache, because other tasks read other parts of the same values.
 		d.Values = m.Values
 		s.R, s.Values = d, m.Values

@@ -217,8 +217,8 @@ func TestSubmitJob_RepeatSurvivesADeploy(t *testing.T) {
 		check := func(what string, c *fsmpb.Command, same bool) {
 			t.Helper()
 			a := h.Apply(c).Answers[0]
-			if same && (!a.Existing || a.Job != fsmtest.JobID("a")) ||
-				!same && (a.Refusal == nil || a.Refusal.Code != refusal.CodeConflict) {
+			if (same && (!a.Existing || a.Job != fsmtest.JobID("a"))) ||
+				(!same && (a.Refusal == nil || a.Refusal.Code != refusal.CodeConflict)) {
 				t.Errorf("stored at version %d, %s: %+v", storedAt, what, a)
 			}
 		}

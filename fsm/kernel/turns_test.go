@@ -83,7 +83,7 @@ func TestTurns_AgreeWithTheNaiveModel(t *testing.T) {
 		m.idle = slices.Clone(m.slots)
 		var running []txn.Grant
 		for i := range 70 {
-			if len(running) == 0 || slices.Max(m.idle) > 0 && r.IntN(5) < 3 {
+			if len(running) == 0 || (slices.Max(m.idle) > 0 && r.IntN(5) < 3) {
 				g := h.Apply(fsmtest.Submit(fmt.Sprint(i), task, `1`)).Grants[0]
 				if want := uint64(m.choose() + 1); g.Session != want {
 					t.Fatalf("seed %d: job %d goes to %d, want %d; %+v", seed, i, g.Session, want, m)

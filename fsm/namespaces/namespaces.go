@@ -67,7 +67,7 @@ func (c Checker) Check() {
 	c.M.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := m.all[parseNamespace(k)]
 		stored++
-		if n == nil || !n.dirty && !bytes.Equal(n.encode(), b) {
+		if n == nil || (!n.dirty && !bytes.Equal(n.encode(), b)) {
 			c.Bad("namespace %s is stored and not the one in memory", parseNamespace(k))
 			return true
 		}

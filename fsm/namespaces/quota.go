@@ -93,7 +93,7 @@ func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
 	case c.GetJobs() > quotaMax || c.GetBytes() > quotaMax || c.GetSlots() > queues.LimitNMax:
 		return txn.Reject(refusal.CodeInvalid,
 			"a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
-	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
+	case c.Rate != nil && (c.Rate.N > rateMax || (c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax))):
 		return txn.Reject(refusal.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
 		return txn.Answer{Refusal: n.beingDeleted()}

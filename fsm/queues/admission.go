@@ -95,7 +95,7 @@ func ClusterAtQuota(t *txn.Tx) bool {
 // Closed reports whether the queue of a job's first step is drained or has reached its job quota.
 func Closed(t *txn.Tx, j *job.Job) bool {
 	q := t.Home(j)
-	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
+	return q.Control != nil && (q.Control.Draining || (q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs))
 }
 
 // checkQuota rejects a submission if usage n has reached quota b. The error message names who as

@@ -65,7 +65,7 @@ func continuePurge(t *txn.Tx, q *dispatch.Queue) {
 	})
 	work, more := 0, false
 	for n, w := range page {
-		more = work > purgeStepsMax || n > 0 && t.Spent()
+		more = work > purgeStepsMax || (n > 0 && t.Spent())
 		if more {
 			page = page[:n]
 			break
@@ -120,7 +120,7 @@ func onlyWaits(t *txn.Tx, j *job.Job, q *dispatch.Queue) bool {
 		if g == nil {
 			continue
 		}
-		if g.Held > 0 || sp.Queue != q.ID && (g.Waiting() > 0 || g.Live > g.Retry) {
+		if g.Held > 0 || (sp.Queue != q.ID && (g.Waiting() > 0 || g.Live > g.Retry)) {
 			return false
 		}
 	}
@@ -137,7 +137,7 @@ func exemptFromPurge(t *txn.Tx, j *job.Job) bool {
 	for i := range j.Steps {
 		state := j.Steps[i].State
 		s := j.Plan.Steps[i].Step
-		if state == record.TaskRetry || state == record.TaskScheduled || state == record.TaskWaiting && (s.Child() || s.Function()) {
+		if state == record.TaskRetry || state == record.TaskScheduled || (state == record.TaskWaiting && (s.Child() || s.Function())) {
 			return true
 		}
 		if g := t.GroupOf(j, j.Ref(uint32(i))); g != nil && g.Retry > 0 {

@@ -165,7 +165,7 @@ func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Re
 			}
 			j := t.Job(r.id)
 			k.From = r.endedMS
-			if j == nil || t.Since(meta.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS) {
+			if j == nil || (t.Since(meta.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS)) {
 				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // a stale entry, left by a job that ended twice
 				t.Retired++
 				continue
@@ -284,7 +284,7 @@ const maxTies = 100
 // setDescendantsAside sets the needed jobs aside that ended at the same time as j, and reports whether
 // there were any. The child whose failure has ended j is one of them, and comes after it in the index.
 func setDescendantsAside(t *txn.Tx, q *dispatch.Queue, k *dispatch.Retention, j *job.Job) (found bool) {
-	if g := j.Plan.Graph; j.State == record.JobSuccess || !g.Parental() && len(g.FunctionSteps()) == 0 || !t.Since(meta.VersionStableIDs) {
+	if g := j.Plan.Graph; j.State == record.JobSuccess || (!g.Parental() && len(g.FunctionSteps()) == 0) || !t.Since(meta.VersionStableIDs) {
 		return false
 	}
 	var ties []record.JobID

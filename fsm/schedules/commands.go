@@ -117,7 +117,7 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *refusal.Refusal) {
 		{refusal.ValidName(c.Namespace), "the namespace is 1 to 255 bytes without control characters"},
 		{refusal.ValidName(c.Name), "the schedule's name is 1 to 255 bytes without control characters"},
 		{(c.Cron == "") != (c.EveryMs == 0), "a schedule has either cron or every: give one of them"},
-		{c.EveryMs == 0 || c.EveryMs >= everyMinMS && c.EveryMs <= dag.MaxDurationMS, "every is at least one second"},
+		{c.EveryMs == 0 || (c.EveryMs >= everyMinMS && c.EveryMs <= dag.MaxDurationMS), "every is at least one second"},
 		{len(c.Cron) <= 1024 && len(c.Zone) <= 255 && len(c.ZoneData) <= zoneDataMax, "the cron expression, or the zone, is too long"},
 		{c.Zone == "" || c.EveryMs == 0, "an interval goes by real time: leave the zone out"},
 		{c.Missed >= 0 && c.Missed <= fsmpb.Missed_MISSED_SKIP, "the policy for missed ticks is not known"},
@@ -316,7 +316,7 @@ func BackfillSchedule(t *txn.Tx, c *fsmpb.BackfillSchedule) txn.Answer {
 	steps := 0
 	from, to := s.fromWall(t.Clock(), c.FromMs), s.fromWall(t.Clock(), c.ToMs)
 	for at := s.after(from - 1); at != 0 && at < to; at = s.after(at) {
-		if n := ans.Made + ans.Present; n == backfillTicks || steps >= backfillSteps || n > 0 && t.Spent() {
+		if n := ans.Made + ans.Present; n == backfillTicks || steps >= backfillSteps || (n > 0 && t.Spent()) {
 			ans.NextMS = s.toWall(t.Clock(), at)
 			break
 		}

@@ -67,10 +67,10 @@ func cancelRunning(t *txn.Tx, s *schedule, a *progress) bool {
 			}
 			j := t.Job(id)
 			// A compensation job belongs to a schedule only if it was retried after its saga was purged.
-			if j == nil || j.State.Ended() && !j.HasRetriedMembers(t) || len(j.Opts.UndoOf) > 0 {
+			if j == nil || (j.State.Ended() && !j.HasRetriedMembers(t)) || len(j.Opts.UndoOf) > 0 {
 				continue
 			}
-			if canceled == cancelMax || canceled > 0 && t.Spent() {
+			if canceled == cancelMax || (canceled > 0 && t.Spent()) {
 				return false
 			}
 			if !j.State.Ended() { // an ended job stays in the index, so counting it could prevent progress

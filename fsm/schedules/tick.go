@@ -235,7 +235,7 @@ func catchUpWaits(t *txn.Tx, s *schedule, a *progress) bool {
 	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(meta.VersionQueueRules) {
 		return false
 	}
-	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(clock(t, s)) > a.next
+	return a.waiting <= a.catchUpUntil || (s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(clock(t, s)) > a.next)
 }
 
 // continueCatchUp resumes the run timer after the waiting run has started. The argument at is that

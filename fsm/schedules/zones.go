@@ -120,7 +120,7 @@ func FireZones(t *txn.Tx, id ScheduleID, alone bool) {
 	})
 	for i, id := range ids {
 		updateRules(t, id)
-		if i == SetBackMax-1 || i < len(ids)-1 && t.Spent() {
+		if i == SetBackMax-1 || (i < len(ids)-1 && t.Spent()) {
 			t.SetTimer(t.Now+1, record.DutyZones, id.ref())
 			return
 		}

@@ -84,7 +84,7 @@ type match struct {
 // waited longest gets it.
 func oldestMatch(t *txn.Tx, j *job.Job, in *inbox) (best match, ok bool) {
 	consider := func(m match) {
-		older := !ok || m.seq < best.seq || m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq
+		older := !ok || m.seq < best.seq || (m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq)
 		if older && listens(j, m.step) {
 			best, ok = m, true
 		}
@@ -112,7 +112,7 @@ func oldestMatch(t *txn.Tx, j *job.Job, in *inbox) (best match, ok bool) {
 func rivalDeferred(j *job.Job) bool {
 	for n := range j.Steps {
 		s, step := &j.Steps[n], j.Plan.Steps[n].Step
-		unstarted := s.State == record.TaskBlocked || s.State == record.TaskScheduled && s.Due == 0
+		unstarted := s.State == record.TaskBlocked || (s.State == record.TaskScheduled && s.Due == 0)
 		if unstarted && s.Waiting == 0 && step.Kind == dag.StepSignal && j.Plan.Graph.RaceOf(dag.StepID(n)) != dag.NoStep {
 			return true
 		}

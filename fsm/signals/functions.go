@@ -82,7 +82,7 @@ func functionReceives(t *txn.Tx, j *job.Job, name string) (may, waits bool) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		state := j.Steps[i].State
 		may = may || !state.Ended() || j.Plan.Graph.Again != nil
-		waits = waits || state == record.TaskWaiting && job.AwaitsSignal(t, j.Ref(uint32(i)), name)
+		waits = waits || (state == record.TaskWaiting && job.AwaitsSignal(t, j.Ref(uint32(i)), name))
 	}
 	return may, waits
 }

@@ -43,7 +43,7 @@ func PurgeReplies(t *txn.Tx, c *fsmpb.PurgeReplies) (a txn.Answer) {
 		return a
 	}
 	copy(a.Request[:], c.After)
-	for page := 0; page == 0 || page < purgePages && !t.Spent(); page++ {
+	for page := 0; page == 0 || (page < purgePages && !t.Spent()); page++ {
 		var ids []record.KeyHash
 		t.Ascend(append(keyRequest(a.Request), 0), []byte{record.TagRequest + 1}, purgePage, func(k, _ []byte) { ids = append(ids, record.KeyHash(k[1:])) })
 		for _, a.Request = range ids {

@@ -126,7 +126,7 @@ func (c Checker) checkUnanswered(j *job.Job) {
 	if b := disk.Get(keyUnanswered(j.ID)); b != nil {
 		list = decodeUnanswered(b)
 	}
-	if got := c.scanFifo(prefix); got != list || got.count > 0 && j.State.Ended() {
+	if got := c.scanFifo(prefix); got != list || (got.count > 0 && j.State.Ended()) {
 		c.Bad("job %s is %s, has the unanswered requests %+v, and says %+v", j.ID, j.State, got, list)
 	}
 	disk.Scan(prefix, record.PrefixEnd(prefix), func(k, v []byte) bool {

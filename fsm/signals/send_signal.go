@@ -160,7 +160,7 @@ func check(t *txn.Tx, c *fsmpb.SendSignal) *refusal.Refusal {
 			"a signal needs exactly one target: a job id, an idempotency key, a unique key, a job to start, or a subject")
 	case c.Unique != "" && c.Workflow == "":
 		return refusal.New(refusal.CodeInvalid, "a unique key belongs to a workflow: give the workflow's name too")
-	case c.Key != "" && !refusal.ValidName(c.Key) || c.Subject != "" && !refusal.ValidName(c.Subject):
+	case (c.Key != "" && !refusal.ValidName(c.Key)) || (c.Subject != "" && !refusal.ValidName(c.Subject)):
 		return refusal.New(refusal.CodeInvalid, "a signal's key and subject must be at most 255 bytes, without control characters")
 	case len(c.By) > senderMax || !utf8.ValidString(c.By):
 		return refusal.New(refusal.CodeInvalid, "a signal's sender must be at most %d bytes of text", senderMax)

@@ -36,7 +36,7 @@ func signalWithStart(t *txn.Tx, c *fsmpb.SendSignal, key string, l *bufferedSign
 		return a
 	}
 	j := t.Job(a.Job)
-	if j == nil || t.Since(meta.VersionSignalBuffers) && j.Namespace != c.Namespace {
+	if j == nil || (t.Since(meta.VersionSignalBuffers) && j.Namespace != c.Namespace) {
 		return txn.Reject(refusal.CodeConflict,
 			"job %s, which has the idempotency key %q, has ended and was purged: it takes no signals any more",
 			a.Job, c.Start.Key)

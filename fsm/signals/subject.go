@@ -231,7 +231,7 @@ func serveSubject(t *txn.Tx, h record.KeyHash) {
 		if j == nil {
 			return
 		}
-		if !deliverOldest(t, j, false) || t.Spent() && loadSubject(t, h).signals.count > 0 {
+		if !deliverOldest(t, j, false) || (t.Spent() && loadSubject(t, h).signals.count > 0) {
 			t.SetTimerSoon(record.DutySubject, record.TaskRef{Job: record.JobID(h)})
 			return
 		}

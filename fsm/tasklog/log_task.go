@@ -71,7 +71,7 @@ func addChunk(t *txn.Tx, j *job.Job, c logChunk, dropped uint64) {
 		t.Set(record.KeyLogChunk(j.ID, log.Next), b)
 		log.Next++
 		t.Counters().LogLines += uint64(len(c.lines))
-		for task.bytes > LogTaskMax && len(task.chunks) > 1 || len(task.chunks) > LogChunksMax {
+		for (task.bytes > LogTaskMax && len(task.chunks) > 1) || len(task.chunks) > LogChunksMax {
 			dropLogChunk(t, j, log, task)
 		}
 		t.Set(record.KeyTaskLog(ref), task.encode())

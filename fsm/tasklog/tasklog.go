@@ -63,7 +63,7 @@ func (c Checker) CheckJob(j *job.Job) {
 			delete(chunks, p.n)
 			sum += p.size
 		}
-		if sum != task.bytes || sum == 0 || sum > LogTaskMax && len(task.chunks) > 1 || len(task.chunks) > LogChunksMax {
+		if sum != task.bytes || sum == 0 || (sum > LogTaskMax && len(task.chunks) > 1) || len(task.chunks) > LogChunksMax {
 			c.Bad("the log of task %s has %d bytes in %d chunks and says %d", ref, sum, len(task.chunks), task.bytes)
 		}
 		return true

@@ -62,7 +62,7 @@ func (v View) Logs(id record.JobID, f LogFilter, after uint64, limit int) (p Log
 		p.Next = record.ParseLogChunk(k) + 1
 		c := decodeLogChunk(bytes.Clone(b))
 		step := g.Step(dag.StepID(c.ref.Step)).Name
-		if f.Step != "" && f.Step != step || f.Shard != nil && *f.Shard != c.ref.Shard {
+		if (f.Step != "" && f.Step != step) || (f.Shard != nil && *f.Shard != c.ref.Shard) {
 			return true
 		}
 		p.Lines = append(p.Lines, f.lines(step, c)...)

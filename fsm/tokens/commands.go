@@ -32,7 +32,7 @@ func SetToken(t *txn.Tx, c *fsmpb.SetToken) txn.Answer {
 		return txn.Reject(refusal.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
 	case len(c.Sha256) != 32 || role < Read || role > Join:
 		return txn.Reject(refusal.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
-	case c.ExpiresMs < 0 || c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall:
+	case c.ExpiresMs < 0 || (c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall):
 		return txn.Reject(refusal.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	bound := Bound{c.Namespaces, c.Queues}

@@ -78,13 +78,13 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	if nodeKey := decodeNodeKey(c.M.Stored().Get(keyNodes())); set == nil && nodeKey != nil || set != nil && !bytes.Equal(nodeKey, set.nodeKey) {
+	if nodeKey := decodeNodeKey(c.M.Stored().Get(keyNodes())); (set == nil && nodeKey != nil) || (set != nil && !bytes.Equal(nodeKey, set.nodeKey)) {
 		c.Bad("what nodes know each other by is stored and not that in memory")
 	}
 	if !maps.Equal(storedRemovedNodes(c.M), *memoryOf(c.M).removed.Load()) {
 		c.Bad("the stored removed nodes are not those in memory")
 	}
-	if stored != len(set.List()) || stored > 0 && !hasAdmin {
+	if stored != len(set.List()) || (stored > 0 && !hasAdmin) {
 		c.Bad("%d tokens are stored and %d in memory; one of an admin that does not expire: %v", stored, len(set.List()), hasAdmin)
 	}
 }

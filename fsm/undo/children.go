@@ -87,7 +87,7 @@ func keyPurgedChild(parent, child record.JobID) []byte {
 // rememberPurgedChild notes in the parent that a purged child job left nothing to compensate.
 // Without the note, the parent's compensation reports the child as missing.
 func rememberPurgedChild(t *txn.Tx, child *job.Job, u *job.Compensation) {
-	clean := u.State == 0 && child.State != record.JobSuccess || u.State == job.CompensationDone
+	clean := (u.State == 0 && child.State != record.JobSuccess) || u.State == job.CompensationDone
 	if p := workflow.ParentOf(t, child); clean && p != nil {
 		key := record.KeyChild(record.TaskRef{Job: p.ID, Step: child.Opts.ParentStep, Shard: child.Opts.ParentItem})
 		if bytes.HasPrefix(t.Get(key), child.ID[:]) {
@@ -272,7 +272,7 @@ func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (ov
 		save(t, child, u)
 		return false
 	case u.State != job.CompensationStuck:
-		p.reverted = p.reverted || child.State == record.JobSuccess && u.Reverted
+		p.reverted = p.reverted || (child.State == record.JobSuccess && u.Reverted)
 	case u.By.IsZero() || t.Job(u.By) == nil:
 		p.addLost("child job " + id.String() + " cannot be compensated: " + u.Why)
 	default:
@@ -299,7 +299,7 @@ func (p *progress) addLost(why string) {
 
 // finishChildren ends the step when the outcomes of all its child jobs are known.
 func finishChildren(t *txn.Tx, by *job.Job, i uint32, p progress) {
-	p.lostReported = p.lostReported || p.lost > 0 && p.stuck == 0
+	p.lostReported = p.lostReported || (p.lost > 0 && p.stuck == 0)
 	setProgress(t, by.Ref(i), p)
 	failed := p.stuck + p.lost
 	if failed == 0 {

@@ -28,7 +28,7 @@ func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList,
 		if e.Undoable || h.Runs(n) {
 			left--
 		}
-		if !e.Undoable && !h.Runs(n) || e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e) {
+		if (!e.Undoable && !h.Runs(n)) || (e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e)) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)

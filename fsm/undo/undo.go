@@ -86,7 +86,7 @@ func recordOf(t *txn.Tx, j *job.Job) *job.Compensation {
 // save stores a job's compensation record. If the compensation finished before VersionNestedSagas,
 // the record keeps its old format (Marked is false) until a retry of the job converts it.
 func save(t *txn.Tx, j *job.Job, u *job.Compensation) {
-	u.Marked = u.Marked || t.Since(meta.VersionNestedSagas) && u.State != job.CompensationDone
+	u.Marked = u.Marked || (t.Since(meta.VersionNestedSagas) && u.State != job.CompensationDone)
 	t.SetUndoing(j.ID, u)
 	t.MarkChanged(j)
 }
@@ -264,7 +264,7 @@ func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 	for i := range by.Plan.Steps {
 		step := by.Plan.Steps[i].Step
 		n, ok := compensatedStep(j, step.Name)
-		if !ok || step.Kind == dag.StepCompensate && !revertedChildren(t, by, uint32(i)) {
+		if !ok || (step.Kind == dag.StepCompensate && !revertedChildren(t, by, uint32(i))) {
 			continue
 		}
 		if !j.Steps[n].Compensated() { // a function has many steps in by
@@ -274,7 +274,7 @@ func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 			continue
 		}
 		workflow.MarkCompensated(t, j, u, uint32(n))
-		u.Reverted = u.Reverted || u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
+		u.Reverted = u.Reverted || (u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally)
 	}
 	u.State = job.CompensationDone
 	if u.Partial {
@@ -334,7 +334,7 @@ func JobReopened(t *txn.Tx, j *job.Job) {
 		return
 	}
 	u := job.ReadCompensation(t, id)
-	if u == nil || state == job.CompensationRunning && u.By != j.ID && t.Since(meta.VersionNestedSagas) {
+	if u == nil || (state == job.CompensationRunning && u.By != j.ID && t.Since(meta.VersionNestedSagas)) {
 		return
 	}
 	u.State, u.Why = state, ""

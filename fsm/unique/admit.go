@@ -44,7 +44,7 @@ func CheckOptions(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.R
 func check(u *fsmpb.Unique, c *fsmpb.SubmitJob, newest fsmpb.Unique_Conflict) *refusal.Refusal {
 	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
 	switch {
-	case !refusal.ValidName(u.Key) || u.ByValue != "" && !refusal.ValidName(u.ByValue):
+	case !refusal.ValidName(u.Key) || (u.ByValue != "" && !refusal.ValidName(u.ByValue)):
 		return refusal.New(refusal.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
 	case u.Mode < fsmpb.Unique_UNIQUE || u.Mode > fsmpb.Unique_KEEP_LATEST ||
 		u.Scope < fsmpb.Unique_UNTIL_DONE || u.Scope > fsmpb.Unique_UNTIL_START ||
@@ -133,11 +133,11 @@ func Admit(t *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, supe
 // cancel a job that another one depends on.
 func heldForAnother(t *txn.Tx, k *uniqueKey, u *fsmpb.Unique) bool {
 	replaces := u.OnConflict == fsmpb.Unique_REPLACE && !k.draining
-	if !t.Since(meta.VersionKeyOrder) || !replaces && u.OnConflict != fsmpb.Unique_EXISTING {
+	if !t.Since(meta.VersionKeyOrder) || (!replaces && u.OnConflict != fsmpb.Unique_EXISTING) {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return holder != nil && (len(holder.Opts.UndoOf) > 0 || replaces && holder.Derived())
+	return holder != nil && (len(holder.Opts.UndoOf) > 0 || (replaces && holder.Derived()))
 }
 
 // deduplicated answers a submission with the existing job that has the given ID.
@@ -181,7 +181,7 @@ func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn
 		return from
 	case u.Mode == fsmpb.Unique_DEBOUNCE && !sameSubmission(t, t.Job(k.Holder), c):
 		return txn.FromWebhook
-	case u.Mode == fsmpb.Unique_DEBOUNCE || u.Mode != fsmpb.Unique_KEEP_LATEST && u.OnConflict != fsmpb.Unique_REPLACE:
+	case u.Mode == fsmpb.Unique_DEBOUNCE || (u.Mode != fsmpb.Unique_KEEP_LATEST && u.OnConflict != fsmpb.Unique_REPLACE):
 		return txn.FromCluster
 	case !k.Next.IsZero():
 		return txn.FromWebhook
@@ -199,7 +199,7 @@ func sameSubmission(t *txn.Tx, j *job.Job, c *fsmpb.SubmitJob) bool {
 		return false
 	}
 	return bytes.Equal(j.Raw, c.Options) ||
-		t.Since(meta.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options))
+		(t.Since(meta.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options)))
 }
 
 // withoutHeaders removes the fields headers and other_batches from encoded options, which must be

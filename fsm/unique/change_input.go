@@ -27,7 +27,7 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	old := j.InputOf(t, j.ID)
 	input := c.Input.GetInline()
 	waits := JobHeld(t, j)
-	if k == nil || k.Holder != j.ID && !waits {
+	if k == nil || (k.Holder != j.ID && !waits) {
 		return manage.ChangeInput(t, c) // the job has already released the key
 	}
 	readable := c.Input.GetBlob() == nil && derivedFrom(u, old)
@@ -66,7 +66,7 @@ func derivedFrom(u *fsmpb.Unique, input job.Value) bool {
 	if input.Blob != nil {
 		return false
 	}
-	return u.Key == inputkey.OfBytes(input.Inline) || u.ByValue != "" && u.ByValue == inputkey.OfValue(input.Inline)
+	return u.Key == inputkey.OfBytes(input.Inline) || (u.ByValue != "" && u.ByValue == inputkey.OfValue(input.Inline))
 }
 
 // RetryJob wraps the handler retry. If a job gets a new input and its unique key was derived from

@@ -21,12 +21,12 @@ func (c Checker) CheckJob(j *job.Job) (held bool) {
 	k := c.key(h)
 	place, queued := placeOf(c.M.Stored(), j)
 	switch {
-	case queued && (j.State.Ended() || place != hasTurn && !bytes.Equal(c.M.Stored().Get(keyQueued(h, place)), j.ID[:])):
+	case queued && (j.State.Ended() || (place != hasTurn && !bytes.Equal(c.M.Stored().Get(keyQueued(h, place)), j.ID[:]))):
 		c.Bad("job %s is %s, and does not have its place %d in the queue of the unique key %q", j.ID, j.State, place, u.Key)
 	case queued && place == hasTurn && !c.hasTurnTimer(j.ID):
 		c.Bad("job %s has got the unique key %q, and nothing will start it", j.ID, u.Key)
 	}
-	if queued && place != hasTurn || k.Holder != j.ID && queues(u) && k.covers(j) {
+	if (queued && place != hasTurn) || (k.Holder != j.ID && queues(u) && k.covers(j)) {
 		return queued
 	}
 	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.M.Stored())) {
@@ -87,7 +87,7 @@ func (c Checker) Check() {
 		if len(jobs) == 2 && !c.key(h).Next.IsZero() && (jobs[0].State.Ended() || jobs[1].State.Ended()) {
 			maxJobs = 2 // one waits for the compensation of the other
 		}
-		if exclusive && len(jobs) > maxJobs || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
+		if (exclusive && len(jobs) > maxJobs) || (u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2) {
 			c.Bad("%d jobs live with the unique key %q (law 9)", len(jobs), u.Key)
 		}
 		if c.M.Stored().Get(KeyUnique(h)) == nil && (exclusive || u.Mode == fsmpb.Unique_KEEP_LATEST) {
@@ -111,7 +111,7 @@ func (c Checker) Check() {
 			c.Timers[string(record.KeyTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)}))] = true
 			throttle = len(active[h]) == 0 || active[h][0].Opts.Unique.Mode == fsmpb.Unique_THROTTLE
 		}
-		if !holds && !throttle && !k.draining || !waits {
+		if (!holds && !throttle && !k.draining) || !waits {
 			c.Bad("unique key %x is held by %s and waited for by %s, which do not live (law 9)", h, k.Holder, k.Next)
 		}
 		return true

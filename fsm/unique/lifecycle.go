@@ -57,7 +57,7 @@ func startPeriod(t *txn.Tx, h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 // whether the job must wait for the holder of its key.
 func JobDue(t *txn.Tx, j *job.Job) (held bool) {
 	u := j.Opts.Unique
-	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !mayWait(t, u) {
+	if u == nil || (u.Mode != fsmpb.Unique_DEBOUNCE && !mayWait(t, u)) {
 		_, held = placeOf(t, j)
 		return held
 	}
@@ -118,7 +118,7 @@ func MayReopen(r reader, j *job.Job, workflow string) *refusal.Refusal {
 	}
 	// An ended job that still holds the key is either draining or being compensated. In the second
 	// case package undo rejects its retry.
-	if _, k := findKey(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && k.awaited()) {
+	if _, k := findKey(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || (k.draining && k.awaited())) {
 		if k.Holder == j.ID && k.Next.IsZero() {
 			return refusal.New(refusal.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
 		}
@@ -139,7 +139,7 @@ func MayRunAgain(r job.Reader, top *job.Job, whole bool) *refusal.Refusal {
 				"job %s holds the unique key of the purged job that job %s was part of: wait for it or cancel it, then retry", k.claimant(), top.ID)
 		}
 	}
-	if u == nil || whole && queues(u) {
+	if u == nil || (whole && queues(u)) {
 		return nil
 	}
 	if no := MayReopen(r, top, top.Plan.Graph.Name); no != nil || !top.HasRetriedMembers(r) {
@@ -189,7 +189,7 @@ func reacquire(t *txn.Tx, j *job.Job, started bool) {
 // mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
 func mayWait(t *txn.Tx, u *fsmpb.Unique) bool {
 	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
-		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(meta.VersionSettled)
+		(u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(meta.VersionSettled))
 }
 
 // JobEnded releases the key of a job that has ended. If the job may need compensation, has retried
@@ -279,8 +279,8 @@ func beginDraining(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey, cancel
 	case locks(u, k):
 		stopping = stoppingBelow(t, j)
 		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
-		busy = g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1) ||
-			(g.Parental() || j.Derived()) && compensations(t, h) > 0
+		busy = (g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1)) ||
+			((g.Parental() || j.Derived()) && compensations(t, h) > 0)
 	case t.Since(meta.VersionQueueRules) && mayWait(t, u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
 		stopping = manage.StoppingJobs(t, j.ID)
 	}
@@ -329,5 +329,5 @@ func HeldByOlder(t *txn.Tx, j *job.Job) bool {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return holder == nil || holder.CreatedMS < j.CreatedMS || holder.CreatedMS == j.CreatedMS && holder.Round > 0
+	return holder == nil || holder.CreatedMS < j.CreatedMS || (holder.CreatedMS == j.CreatedMS && holder.Round > 0)
 }

@@ -120,7 +120,7 @@ func (l *attemptList) addPastRuns(f AttemptFilter, step uint32) {
 			continue
 		}
 		for _, p := range job.DecodePastRun(b) {
-			if f.Step != "" && p.Step != step || f.Shard != nil && *f.Shard != p.Shard {
+			if (f.Step != "" && p.Step != step) || (f.Shard != nil && *f.Shard != p.Shard) {
 				continue
 			}
 			a := AttemptView{
@@ -203,7 +203,7 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 // record.
 func (l *attemptList) addPlain(f AttemptFilter, step uint32) {
 	for i := range l.j.Steps {
-		if f.Step != "" && uint32(i) != step || f.Shard != nil && *f.Shard != 0 || !l.g.Step(dag.StepID(i)).Single() {
+		if (f.Step != "" && uint32(i) != step) || (f.Shard != nil && *f.Shard != 0) || !l.g.Step(dag.StepID(i)).Single() {
 			continue
 		}
 		a := AttemptView{Ref: l.j.Ref(uint32(i)), Run: l.run}

@@ -120,7 +120,7 @@ func (c Candidate) HasError(fingerprint uint64, matches func(text string) bool) 
 		}
 		// An error group shows the stored wording of a message that it has masked or truncated.
 		shown := wording.Failure(e)
-		return matches(e.GetType()+": "+shown) || shown != e.GetMessage() && matches(e.GetType()+": "+e.GetMessage())
+		return matches(e.GetType()+": "+shown) || (shown != e.GetMessage() && matches(e.GetType()+": "+e.GetMessage()))
 	}
 	switch at := c.j.FailedAt; c.j.State {
 	case record.JobSuccess:

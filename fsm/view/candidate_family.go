@@ -130,7 +130,7 @@ func (c Candidate) OwedCompensation() bool {
 	switch u := c.compensation(); {
 	case u.State == job.CompensationStuck:
 		_, hasJob := c.CompensationJob()
-		return !hasJob || u.Partial && u.DueForWhole(c.j)
+		return !hasJob || (u.Partial && u.DueForWhole(c.j))
 	case u.State != 0 || !c.j.Derived() || c.j.State != record.JobSuccess || !c.HasEffects():
 		return false
 	}

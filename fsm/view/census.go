@@ -157,7 +157,7 @@ func (c *census) count(j *job.Job, t censusTask) {
 	}
 	step := &shape.graph.Steps[t.ref.Step]
 	tk := c.v.storedTask(j, step, t.ref)
-	if tk == nil || tk.State != record.TaskRetry && tk.Tries == 0 {
+	if tk == nil || (tk.State != record.TaskRetry && tk.Tries == 0) {
 		return
 	}
 	if step.Function() && c.v.storedHold(j, t.ref.Step) != nil {

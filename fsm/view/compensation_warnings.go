@@ -82,7 +82,7 @@ const maxStuckExamined = 100
 // stuckCallWarnings warns a job that has continued after a call whose compensation is stuck. It reads
 // the index of stuck sagas, which is usually empty, because continue-as-new deletes the journal.
 func (v View) stuckCallWarnings(j *job.Job, g *dag.Graph) (warnings []string) {
-	if len(g.FunctionSteps()) == 0 || j.State.Ended() && j.State != record.JobSuccess {
+	if len(g.FunctionSteps()) == 0 || (j.State.Ended() && j.State != record.JobSuccess) {
 		return nil
 	}
 	prefix := record.KeyStuckIn(j.Namespace)

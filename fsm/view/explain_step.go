@@ -65,7 +65,7 @@ func (x *explainer) dependencies() (r Reason, waits bool) {
 func (x *explainer) followDependencies() {
 	g, needed := x.j.Plan.Graph, make([]bool, len(x.j.Steps))
 	for i := dag.StepID(x.step) + 1; i > 0; i-- { // dependencies precede their step
-		if at := i - 1; uint32(at) == x.step || needed[at] && !x.j.Steps[at].State.Ended() {
+		if at := i - 1; uint32(at) == x.step || (needed[at] && !x.j.Steps[at].State.Ended()) {
 			for _, d := range g.Dependencies(at) {
 				needed[d] = true
 			}

@@ -174,7 +174,7 @@ func (v View) mayReuse(j *job.Job, step string) error {
 			j.ID, step)
 	}
 	switch u := job.ReadCompensation(v.Disk, j.ID); {
-	case u == nil || u.State != job.CompensationRunning && u.State != job.CompensationStuck:
+	case u == nil || (u.State != job.CompensationRunning && u.State != job.CompensationStuck):
 	case u.Partial && j.State == record.JobSuccess && !u.Requested: // only race losers are affected
 	case u.State == job.CompensationRunning:
 		return refusal.New(refusal.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)

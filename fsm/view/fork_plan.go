@@ -80,7 +80,7 @@ func (p *forkPlan) omitLeftRunning() {
 	decided := make([]bool, g.Len())
 	for i := g.Len() - 1; i >= 0; i-- {
 		r := g.RaceOf(dag.StepID(i))
-		decided[i] = r != dag.NoStep && (decided[r] || p.reused(r) && p.history[r].Succeeded)
+		decided[i] = r != dag.NoStep && (decided[r] || (p.reused(r) && p.history[r].Succeeded))
 		if decided[i] && p.actions[i].Runs() {
 			p.actions[i] = dag.RerunOmit
 		}

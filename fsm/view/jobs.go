@@ -228,7 +228,7 @@ func (v View) setParent(view *JobView, o *fsmpb.JobOptions) {
 // due returns a task's due time as wall time. A start time that follows the wall clock is stored
 // that way already; any other is converted.
 func (v View) due(j *job.Job, s *dag.Step, tk *job.Task) int64 {
-	if j.ByWall || s.Until != nil && tk.State == record.TaskScheduled && !j.Waits(&v.State) {
+	if j.ByWall || (s.Until != nil && tk.State == record.TaskScheduled && !j.Waits(&v.State)) {
 		return tk.Due
 	}
 	return v.State.Shown(tk.Due)
@@ -302,7 +302,7 @@ func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *job
 	case record.TaskPending:
 		view.Pending = 1
 	}
-	if s.Attempts > 0 && s.State != record.TaskSuccess || s.State == record.TaskDead {
+	if (s.Attempts > 0 && s.State != record.TaskSuccess) || s.State == record.TaskDead {
 		view.Error = v.taskError(g, ref)
 	}
 }

@@ -57,7 +57,7 @@ func (v View) JournalCut(id record.JobID, from string) (cut *fsmpb.JournalCut, e
 }
 
 func (v View) findEntries(ref record.TaskRef, h *job.Journal, text string) (numbers []uint64) {
-	if n, err := strconv.ParseUint(text, 10, 64); err == nil && n >= 1 && (n <= h.Count || n == h.Count+1 && h.ID != 0) {
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil && n >= 1 && (n <= h.Count || (n == h.Count+1 && h.ID != 0)) {
 		return []uint64{n}
 	}
 	matches := func(name string, occurrence uint64) bool {

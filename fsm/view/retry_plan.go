@@ -141,7 +141,7 @@ func whyRerun(g *dag.Graph, i dag.StepID, history []dag.StepHistory, actions []d
 		return "it did not finish"
 	}
 	for _, d := range g.Dependencies(i) {
-		if actions[d] > dag.RerunResume || actions[d].Runs() && history[d].Succeeded {
+		if actions[d] > dag.RerunResume || (actions[d].Runs() && history[d].Succeeded) {
 			return "it comes after " + g.Step(d).Name + ", which runs again"
 		}
 	}

@@ -50,7 +50,7 @@ func (v View) holdReason(j *job.Job, step uint32, hold *job.Hold) string {
 func (x *explainer) rewindAdvice() string {
 	h := job.ReadJournal(x.v.Disk, x.j.Ref(x.step))
 	hold := h.Hold
-	nothingToCut := hold.Entry <= min(h.Run, 1) || hold.Entry > h.Count && h.BegunStep() == nil
+	nothingToCut := hold.Entry <= min(h.Run, 1) || (hold.Entry > h.Count && h.BegunStep() == nil)
 	hasAdvice := strings.Contains(hold.Reason, wording.RewindCommand)
 	noRewindHelps := nothingToCut && !hasAdvice
 	if noRewindHelps || x.v.State.Version < meta.VersionRewind {

@@ -83,7 +83,7 @@ func (v View) appendSearchText(to []byte, j *job.Job, input job.Value) []byte {
 		return to
 	}
 	for i := range j.Steps {
-		if s := &j.Steps[i]; s.State == record.TaskRetry || s.State == record.TaskStarted && s.Attempts > 1 {
+		if s := &j.Steps[i]; s.State == record.TaskRetry || (s.State == record.TaskStarted && s.Attempts > 1) {
 			known(j.Ref(uint32(i)))
 		}
 	}

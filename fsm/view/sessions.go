@@ -156,7 +156,7 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 	for _, s := range all {
 		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == sp.Opts.Queue })
 		offers := slices.ContainsFunc(s.Kinds, func(k *fsmpb.TaskKind) bool { return k.GetName() == sp.Step.Task })
-		if s.Namespace != j.Namespace || at < 0 || !offers || s.Away || s.Draining || version != "" && s.Version != version {
+		if s.Namespace != j.Namespace || at < 0 || !offers || s.Away || s.Draining || (version != "" && s.Version != version) {
 			continue
 		}
 		sessions = append(sessions, s.ID)

@@ -70,7 +70,7 @@ func (s *Summary) Current(queue, task string, held func(*Doing) bool) (best Acti
 	at = -1
 	for i := range s.Doing {
 		d := &s.Doing[i]
-		if queue != "" && d.Queue != queue || task != "" && d.Task != task {
+		if (queue != "" && d.Queue != queue) || (task != "" && d.Task != task) {
 			continue
 		}
 		a := d.Activity
@@ -262,7 +262,7 @@ func runnable(g *job.Group) uint64 { return g.Waiting() + uint64(g.Live-g.Held-g
 
 // group returns the progress of a running map or fold step, and nil for any other step.
 func (v View) group(j *job.Job, s *dag.Step, i uint32) *job.Group {
-	if state := j.Steps[i].State; s.Single() || state != record.TaskPending && state != record.TaskStarted {
+	if state := j.Steps[i].State; s.Single() || (state != record.TaskPending && state != record.TaskStarted) {
 		return nil
 	}
 	if b := v.Disk.Get(record.KeyGroup(j.ID, i)); b != nil {
@@ -292,7 +292,7 @@ func (v View) partitionOf(j *job.Job, g *dag.Graph, i uint32) string {
 func (v View) hasFailed(j *job.Job, s *dag.Step, i uint32) (failed bool) {
 	tk := &j.Steps[i]
 	if s.Single() {
-		return tk.Crashes > 0 || tk.Tries > 0 && (tk.Attempts > 1 || tk.Attempts == 1 && tk.State != record.TaskSuccess)
+		return tk.Crashes > 0 || (tk.Tries > 0 && (tk.Attempts > 1 || (tk.Attempts == 1 && tk.State != record.TaskSuccess)))
 	}
 	prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), i)
 	seen := 0

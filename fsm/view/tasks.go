@@ -91,7 +91,7 @@ func (e *errorScanner) last(ref record.TaskRef) *TaskError {
 	if e.g.Step(dag.StepID(ref.Step)).Single() {
 		return e.v.itemError(e.g, ref)
 	}
-	if !e.seen || e.at != ref.Step || e.more && e.next.Compare(ref) < 0 {
+	if !e.seen || e.at != ref.Step || (e.more && e.next.Compare(ref) < 0) {
 		e.seen = true
 		e.at = ref.Step
 		e.more = false
@@ -136,7 +136,7 @@ func (v View) Tasks(
 	full := false
 	add := func(ref record.TaskRef, tk *job.Task) bool {
 		name := g.Step(dag.StepID(ref.Step)).Name
-		if step != "" && step != name || state != 0 && state != tk.State || !after.Job.IsZero() && ref.Compare(after) <= 0 {
+		if (step != "" && step != name) || (state != 0 && state != tk.State) || (!after.Job.IsZero() && ref.Compare(after) <= 0) {
 			return true
 		}
 		if len(tasks) == limit {
@@ -155,7 +155,7 @@ func (v View) Tasks(
 		if full {
 			break
 		}
-		if uint32(i) < after.Step || step != "" && step != g.Step(dag.StepID(i)).Name {
+		if uint32(i) < after.Step || (step != "" && step != g.Step(dag.StepID(i)).Name) {
 			continue
 		}
 		if g.Step(dag.StepID(i)).Single() {

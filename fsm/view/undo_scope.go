@@ -44,17 +44,17 @@ type scopeWalk struct {
 // visit examines j. If j is a sample of many siblings, it assumes whatever their graph allows.
 func (w *scopeWalk) visit(j *job.Job, g *dag.Graph, sample bool) {
 	if slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Compensable() }) {
-		w.earlierRuns = w.earlierRuns || g.Again != nil && (sample || job.ReadRunInfo(w.v.Disk, j.ID).Number > 0)
+		w.earlierRuns = w.earlierRuns || (g.Again != nil && (sample || job.ReadRunInfo(w.v.Disk, j.ID).Number > 0))
 		w.compensates = w.compensates || sample
 	}
 	u := job.ReadCompensation(w.v.Disk, j.ID)
-	w.compensates = w.compensates || u != nil && (u.Reverted || !u.Marked || u.State != job.CompensationDone && w.plansUndo(g, u))
+	w.compensates = w.compensates || (u != nil && (u.Reverted || !u.Marked || (u.State != job.CompensationDone && w.plansUndo(g, u))))
 	for i := range g.Steps {
 		s, ref := &g.Steps[i], j.Ref(uint32(i))
-		if s.Function() || s.Child() && s.Compensable() {
+		if s.Function() || (s.Child() && s.Compensable()) {
 			w.visitChildren(ref, sample)
 		}
-		w.earlierRuns = w.earlierRuns || s.Function() && job.ReadJournal(w.v.Disk, ref).Run > 0
+		w.earlierRuns = w.earlierRuns || (s.Function() && job.ReadJournal(w.v.Disk, ref).Run > 0)
 	}
 }
 

@@ -136,7 +136,7 @@ func (v View) workersFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, version
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(key, b []byte) bool {
 		s := dispatch.DecodeSession(record.BigEndian.Uint64(key[1:]), bytes.Clone(b))
 		g := s.Group(q.ID)
-		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version || !offers(s, k.Name) {
+		if g == nil || s.Namespace != q.Namespace || (version != "" && s.Version != version) || !offers(s, k.Name) {
 			return true
 		}
 		w.Workers++

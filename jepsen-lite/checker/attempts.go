@@ -208,5 +208,5 @@ func leastDelay(r dag.Retry, failures uint32) int64 {
 
 // discarded reports whether a failure discards its task, and so does not count as an attempt.
 func discarded(g *dag.Graph, e event) bool {
-	return e.fail.Discard || g != nil && slices.Contains(g.Step(dag.StepID(e.ref.Step)).Options.Retry.DiscardOn, e.fail.GetError().GetType())
+	return e.fail.Discard || (g != nil && slices.Contains(g.Step(dag.StepID(e.ref.Step)).Options.Retry.DiscardOn, e.fail.GetError().GetType()))
 }

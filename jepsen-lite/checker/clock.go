@@ -35,7 +35,7 @@ func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
 	founded := int64(-1)           // possible clock offset at bootstrap, in ms
 	for _, entry := range e.Ledger.Entries {
 		// A leader's first entry repeats the time of the previous one.
-		if entry.NowMS == 0 || len(entry.Commands) == 1 && entry.Commands[0].GetDetachSessions() != nil {
+		if entry.NowMS == 0 || (len(entry.Commands) == 1 && entry.Commands[0].GetDetachSessions() != nil) {
 			continue
 		}
 		from, until := m.bounds(entry.Index, last)

@@ -133,7 +133,7 @@ func (b *limitModel) set(l *fsmpb.Limit) {
 	id := limitIDOf(l)
 	was := b.limits[id]
 	now := &limitState{n: l.N, burst: max(1, l.Burst), period: l.PeriodMs, counted: map[string]*limitUsage{}}
-	if was != nil && (id.kind == fsmpb.LimitKind_LIMIT_KIND_WINDOW || was.n == now.n && was.burst == now.burst && was.period == now.period) {
+	if was != nil && (id.kind == fsmpb.LimitKind_LIMIT_KIND_WINDOW || (was.n == now.n && was.burst == now.burst && was.period == now.period)) {
 		now.counted = was.counted
 	}
 	b.limits[id] = now

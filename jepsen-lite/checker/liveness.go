@@ -56,7 +56,7 @@ func Starved(e *evidence.Evidence) string {
 // oneLeader checks that the leader does not change in a run without faults. It returns no verdict
 // if an election is expected: after a fault, a transfer by the workload, or CPU starvation.
 func oneLeader(e *evidence.Evidence) []evidence.Verdict {
-	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" && !e.Strained || e.Start.IsZero() {
+	if len(e.Faults) > 0 || e.Moves || (Starved(e) != "" && !e.Strained) || e.Start.IsZero() {
 		return nil
 	}
 	return []evidence.Verdict{elections(e)}

@@ -333,5 +333,5 @@ func (s *schedule) mayRelease(now int64) bool {
 	}
 	deadline := s.stoppedAt + stopNoticeMS
 	superseded := s.next != 0 && s.due <= deadline
-	return s.stoppedAt < s.waiting || s.createdAt[s.waiting] == now || now >= deadline && !superseded
+	return s.stoppedAt < s.waiting || s.createdAt[s.waiting] == now || (now >= deadline && !superseded)
 }

@@ -178,7 +178,7 @@ func listCommand() *cobra.Command {
 			checkout := inCheckout()
 			hidden := 0
 			for _, n := range nemesis.All() {
-				needsCheckout := n.Inside && !inside.Built || n.From != ""
+				needsCheckout := (n.Inside && !inside.Built) || n.From != ""
 				if needsCheckout && !checkout {
 					hidden++
 					continue

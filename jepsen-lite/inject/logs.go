@@ -45,7 +45,7 @@ func (f *Faults) change(do func() error) error {
 	if err == nil {
 		err = f.forget()
 	}
-	if err == nil || errors.Is(err, syscall.EIO) && rand.IntN(2) == 0 {
+	if err == nil || (errors.Is(err, syscall.EIO) && rand.IntN(2) == 0) {
 		return errors.Join(err, do())
 	}
 	return err

@@ -180,7 +180,7 @@ func ring(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.C
 		for j := range ids {
 			// With three nodes all are neighbors, so cut between the first and the last.
 			far := (i-j+len(ids))%len(ids) > 1 && (j-i+len(ids))%len(ids) > 1
-			if far || len(ids) == 3 && i+j == 2 && i != j {
+			if far || (len(ids) == 3 && i+j == 2 && i != j) {
 				cuts = append(cuts, [2]string{ids[i], ids[j]})
 			}
 		}

@@ -220,7 +220,7 @@ func (r *run) victims(q aim.KillRequest, groupOf func(pid int) int) (workers []i
 		if s.Connected && process != load {
 			connected++
 		}
-		mayDie := process == victim || process == unknown || victim == unknown && process != load
+		mayDie := process == victim || process == unknown || (victim == unknown && process != load)
 		if mayDie && s.Fragile {
 			return nil, nil, true
 		}

@@ -89,7 +89,7 @@ func (w *coreWorld) liveLeader() *coreNode {
 // w.mu.
 func (w *coreWorld) reachable(from *coreNode) (all []*coreNode) {
 	for _, n := range w.nodes {
-		if n.up() && (n == from || !n.partitioned && !from.partitioned && !n.lags) {
+		if n.up() && (n == from || (!n.partitioned && !from.partitioned && !n.lags)) {
 			all = append(all, n)
 		}
 	}
@@ -171,7 +171,7 @@ func (w *coreWorld) elect() {
 		}
 		votes := 0
 		for _, v := range w.reachable(c) {
-			if c.lastTerm() > v.lastTerm() || c.lastTerm() == v.lastTerm() && len(c.log) >= len(v.log) {
+			if c.lastTerm() > v.lastTerm() || (c.lastTerm() == v.lastTerm() && len(c.log) >= len(v.log)) {
 				votes++
 			}
 		}
@@ -237,7 +237,7 @@ func (w *coreWorld) replicate() {
 	}
 	on := 0
 	for _, s := range to {
-		if s.n.up() && s.n.lives == s.life && (s.n == l || !s.n.partitioned && !l.partitioned) {
+		if s.n.up() && s.n.lives == s.life && (s.n == l || (!s.n.partitioned && !l.partitioned)) {
 			s.n.synced = max(s.n.synced, min(last, len(s.n.log)))
 			on++
 		}

@@ -89,7 +89,7 @@ func (w *coreWorld) settle(ended chan struct{}) {
 			}
 			failed := w.err != nil
 			w.mu.Unlock()
-			if failed || m != nil && runningJob(m) == "" {
+			if failed || (m != nil && runningJob(m) == "") {
 				return
 			}
 		default:

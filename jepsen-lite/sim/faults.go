@@ -244,7 +244,7 @@ func (w *world) trips(n *node, after bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, t := range w.traps {
-		if t.node != n.index || after && t.left > 0 {
+		if t.node != n.index || (after && t.left > 0) {
 			continue
 		}
 		if !after {

@@ -172,7 +172,7 @@ func (c *CrashAt) String() string {
 func parseCrash(text string) (*CrashAt, error) {
 	var c CrashAt
 	var when string
-	if _, err := fmt.Sscanf(strings.ReplaceAll(text, "/", " "), "%d %d %s", &c.Node, &c.Write, &when); err != nil || when != "before" && when != "after" {
+	if _, err := fmt.Sscanf(strings.ReplaceAll(text, "/", " "), "%d %d %s", &c.Node, &c.Write, &when); err != nil || (when != "before" && when != "after") {
 		return nil, fmt.Errorf("invalid crash point %q: expected node/write/before or node/write/after", text)
 	}
 	c.After = when == "after"

@@ -72,7 +72,7 @@ func (w *raftNetwork) nextDelivery(from, to int) delivery {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.link(from, to)
-	f := delivery{lost: l.cut > 0 || l.lose > 0 && l.random.IntN(100) < l.lose}
+	f := delivery{lost: l.cut > 0 || (l.lose > 0 && l.random.IntN(100) < l.lose)}
 	if l.slow > 0 {
 		f.after = time.Duration(l.random.Int64N(int64(l.slow)))
 	}

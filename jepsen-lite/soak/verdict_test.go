@@ -46,7 +46,7 @@ func TestJudge_ComparesTheLastSixthWithTheSecond(t *testing.T) {
 		{"cut short", hour(0, 0, nil)[:330], "60 and 30 samples"},
 	} {
 		_, err := judge(c.samples, time.Hour, 1000)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func (t *trial) chooseNodes(ctx context.Context) error {
 	t.breakable = t.Mode == Strained || slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Inside })
 	binary, kind := t.NodeBinary, inside.Kind{Faults: t.breakable, Race: t.Race}
-	if binary == "" && (t.breakable && !inside.Built || t.Race) {
+	if binary == "" && ((t.breakable && !inside.Built) || t.Race) {
 		t.Note("building nodes with %+v", kind)
 		var err error
 		if binary, err = inside.Build(ctx, cmp.Or(t.BuildDir, t.Dir), kind); err != nil {

@@ -33,7 +33,7 @@ func TestProgress_AClusterThatStandsStillIsFound(t *testing.T) {
 		{"it goes on, and stops", append(successes(0, 3*s), successes(5*s, 20*s)...), true, false},
 	} {
 		all := progress(c.ops, 3*s, 40*s, progressWithin)
-		if all[0].Held() != c.soon || len(all) > 1 && all[1].Held() != c.steady {
+		if all[0].Held() != c.soon || (len(all) > 1 && all[1].Held() != c.steady) {
 			t.Errorf("%s: %+v", c.name, all)
 		}
 	}

@@ -57,7 +57,7 @@ func judgeSlips(replies []history.Op) evidence.Verdict {
 		if numbers[groupOf(op.Key)] == nil {
 			numbers[groupOf(op.Key)] = map[string]int{}
 		}
-		if was, again := numbers[groupOf(op.Key)][op.Key]; name != op.Key || again && was != n {
+		if was, again := numbers[groupOf(op.Key)][op.Key]; name != op.Key || (again && was != n) {
 			v.Violate(fmt.Sprintf("request %s got the reply %q; its earlier number was %d", op.Key, op.Value, was))
 		}
 		numbers[groupOf(op.Key)][op.Key] = n

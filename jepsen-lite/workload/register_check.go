@@ -62,7 +62,7 @@ func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 	heard := highWaterOf(ops)
 	newest := map[string]history.Op{} // by client
 	for _, op := range ops {
-		if op.Outcome != history.OK || op.Index == 0 && op.Answer == absent {
+		if op.Outcome != history.OK || (op.Index == 0 && op.Answer == absent) {
 			continue
 		}
 		exact.Count++

@@ -170,7 +170,7 @@ func checkRestore(e *evidence.Evidence) []evidence.Verdict {
 		switch op.Kind {
 		case "restored":
 			kept.Count++
-			if want := had[op.Key]; op.Outcome != history.OK || want != "" && op.Value != want {
+			if want := had[op.Key]; op.Outcome != history.OK || (want != "" && op.Value != want) {
 				kept.Violate(fmt.Sprintf("job %s: the restored cluster returned %q %s; the original returned %q", op.Key, op.Value, op.Error, want))
 			}
 		case "fence":

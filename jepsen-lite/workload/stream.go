@@ -121,7 +121,7 @@ func (d *reader) target() (address, id string) {
 
 // slow imitates a slow reader. It pauses after a third of the reads, and after every error.
 func (d *reader) slow(ctx context.Context, err error) {
-	if err != nil || !d.hurried && d.r.IntN(3) == 0 {
+	if err != nil || (!d.hurried && d.r.IntN(3) == 0) {
 		wait.UpTo(ctx, 300*time.Millisecond)
 	}
 }

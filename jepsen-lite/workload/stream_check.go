@@ -138,7 +138,7 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 		for _, line := range logs[job] {
 			source.Count++
 			attempt, number, ok := strings.Cut(line.text, " ")
-			if was, more := newest[attempt]; !ok || more && was >= number {
+			if was, more := newest[attempt]; !ok || (more && was >= number) {
 				source.Violate(fmt.Sprintf("index %d: the log of job %s has line %q after line %s of the same attempt", line.index, job, line.text, was))
 			}
 			if line.index == 0 {

@@ -42,7 +42,7 @@ func stampOf(e Entry) *stamp {
 // was truncated to whole seconds, as in some copies.
 func (s *stamp) same(size int64, changed time.Time) bool {
 	a, b, second := s.Changed, changed.UnixNano(), int64(time.Second)
-	return s.Size == size && (a == b || a/second == b/second && (a%second == 0 || b%second == 0))
+	return s.Size == size && (a == b || (a/second == b/second && (a%second == 0 || b%second == 0)))
 }
 
 // sampleOf hashes both ends of the first size bytes of a file. It returns 0 if it cannot read them.

@@ -125,7 +125,7 @@ func gatherSkipped(
 	if err != nil {
 		return all, err
 	}
-	if limit.Max > 0 && all.Skipped > limit.Max || limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share {
+	if (limit.Max > 0 && all.Skipped > limit.Max) || (limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share) {
 		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them",
 			all.Skipped, all.Records, store.PathIn(w.Store, all.File)))
 	}

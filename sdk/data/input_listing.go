@@ -178,7 +178,7 @@ func stampsOf(in Input, files []Entry) []*stamp {
 	for i, f := range files {
 		stamps[i], order[i] = stampOf(f), i
 	}
-	if !isText(in.Format) && in.Format != "files" || strings.Contains(in.Pattern, "://") {
+	if (!isText(in.Format) && in.Format != "files") || strings.Contains(in.Pattern, "://") {
 		return stamps
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })

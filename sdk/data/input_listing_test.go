@@ -51,7 +51,7 @@ func TestListed_AWorkerReadsTheListedVersionsOrFails(t *testing.T) {
 		}
 		c.change(filepath.Join(dir, "b"))
 		table, err := sdktest.Try(t, identity, source)
-		if c.failure == "" && (err != nil || table.Rows != 2) || c.failure != "" && (err == nil || !strings.Contains(err.Error(), c.failure)) {
+		if (c.failure == "" && (err != nil || table.Rows != 2)) || (c.failure != "" && (err == nil || !strings.Contains(err.Error(), c.failure))) {
 			t.Errorf("%s: %d rows, %v", name, table.Rows, err)
 		}
 	}

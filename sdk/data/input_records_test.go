@@ -158,7 +158,7 @@ func TestRelease02_TablesOpenAndJobsFinish(t *testing.T) {
 		return sum, nil
 	})
 	replay := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-		if info := sdk.Info(ctx); info.Task == "totals.plan" || info.Task == "totals.map" && info.Shard == 0 {
+		if info := sdk.Info(ctx); info.Task == "totals.plan" || (info.Task == "totals.map" && info.Shard == 0) {
 			return stored(info.Task+".json", "running"), nil
 		}
 		return next(ctx, input)

@@ -122,7 +122,7 @@ type paramValues map[string]json.RawMessage
 func valuesOf(arguments []Argument) (paramValues, error) {
 	values := paramValues{}
 	for _, a := range arguments {
-		if old := values[a.Name]; len(a.Value.doc) != 1 || old != nil && !bytes.Equal(old, a.Value.doc[0]) {
+		if old := values[a.Name]; len(a.Value.doc) != 1 || (old != nil && !bytes.Equal(old, a.Value.doc[0])) {
 			return nil, sdk.Permanent(fmt.Errorf("the parameter %.100q must have exactly one value in all the sources of a job", a.Name))
 		}
 		values[a.Name] = a.Value.doc[0]

@@ -51,7 +51,7 @@ func TestReuse_MapsOnlyWhatHasChanged(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", why, diff)
 		}
-		if n := lines.Load(); n > most || n == 0 && most > 0 {
+		if n := lines.Load(); n > most || (n == 0 && most > 0) {
 			t.Errorf("%s: %d lines were mapped, want at most %d", why, n, most)
 		}
 	}

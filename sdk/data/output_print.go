@@ -137,7 +137,7 @@ func printerFor(name, column string) (columnPrinter, error) {
 		return columnPrinter{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
 	}
 	switch {
-	case shortForms[name] != nil && (column == "value" || name != "bytes" && name[0] != '['):
+	case shortForms[name] != nil && (column == "value" || (name != "bytes" && name[0] != '[')):
 		return shortForms[name](column), nil
 	case name == "none" && column == "key":
 		return columnPrinter{schema: codec.ForKey[NoKey]().Untyped.Schema,

@@ -77,7 +77,7 @@ const maxFields = 1000
 // Check returns an error if the pipeline's settings are invalid.
 func (p Pipeline) Check() error {
 	for _, s := range []Stage{p.Combiner, p.Reducer} {
-		if s.Builtin != "" && (s.Filter != nil || s.Builtin != builtinCount && s.Builtin != builtinSum) {
+		if s.Builtin != "" && (s.Filter != nil || (s.Builtin != builtinCount && s.Builtin != builtinSum)) {
 			return errors.New(`a combiner or reducer is either a filter or the built-in "count" or "sum"`)
 		}
 	}

@@ -105,7 +105,7 @@ func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
 			if p, ok := where[key]; ok && p != line[0] {
 				t.Fatalf("key %q is in two partitions", key)
 			}
-			spread = spread || first[fields[0]] != 0 && first[fields[0]] != line[0]
+			spread = spread || (first[fields[0]] != 0 && first[fields[0]] != line[0])
 			where[key], first[fields[0]] = line[0], line[0]
 			all.WriteString(line[1:])
 		}

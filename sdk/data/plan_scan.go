@@ -98,7 +98,7 @@ func (pl *planner) mayScan() bool {
 // listScans returns the inputs of the scan tasks.
 func (p *program) listScans(ctx context.Context, in sourceSpec, order string) ([]split, error) {
 	pl, err := p.newPlanner(ctx, in, scanDir(ctx))
-	if err != nil || !pl.mayScan() && !p.lacksOrder(order) {
+	if err != nil || (!pl.mayScan() && !p.lacksOrder(order)) {
 		return nil, err
 	}
 	pl.splitter.deferScans = true

@@ -59,7 +59,7 @@ func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (range
 
 // needsScan reports whether cutFile reads a whole file.
 func needsScan(format string, numbered bool) bool {
-	return baseFormat(format) == "csv" || numbered && isText(format)
+	return baseFormat(format) == "csv" || (numbered && isText(format))
 }
 
 // cuttable reports whether a piece can be read from any offset.

@@ -245,7 +245,7 @@ func sweepShelf(ctx context.Context, store Store, dir string, results map[string
 	for _, r := range all {
 		total += r.bytes
 		unused := now.Sub(r.taken)
-		if unused < inUse || unused < stay.Age && total <= stay.Bytes {
+		if unused < inUse || (unused < stay.Age && total <= stay.Bytes) {
 			continue
 		}
 		// The note sorts first, so no job finds a result that is partly deleted.

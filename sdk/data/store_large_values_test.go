@@ -101,7 +101,7 @@ func TestLargeValues_WhatIsStoredComesBackOrNotAtAll(t *testing.T) {
 		}
 		path := filepath.Join(dir, filepath.FromSlash(string(e.Data)))
 		doc, err := os.ReadFile(path)
-		if err != nil || inner != nil && bytes.Contains(doc, []byte("secret")) {
+		if err != nil || (inner != nil && bytes.Contains(doc, []byte("secret"))) {
 			t.Errorf("the file is open to all, %v", err)
 		}
 		if err := os.WriteFile(path, append(doc[:100:100], doc[101:]...), 0o600); err != nil {

@@ -83,7 +83,7 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 // worker may be misconfigured. The advice comes first, since explanations shorten errors.
 func (w workspace) unreachable(ctx context.Context, err error) error {
 	worker, store := sdk.Info(ctx).Worker, cmp.Or(w.Store, "?")
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) && !strings.Contains(w.Store, "://") {
+	if errors.Is(err, fs.ErrNotExist) || (errors.Is(err, fs.ErrPermission) && !strings.Contains(w.Store, "://")) {
 		return fmt.Errorf("%s to a folder or bucket that they share, and submit the job again (a retry keeps its store): "+
 			"worker %s cannot find this job's data in the store %s: %w", datamarker.StoreAdvice, worker, store, err)
 	}

@@ -276,7 +276,7 @@ func (d *interpreter) run(ctx context.Context, ledger int, ops []op, acc uint32)
 func (d *interpreter) compare(p program, got uint32, gotErr error) error {
 	reference := new(plain)
 	want, wantErr := reference.function(p)
-	if wantErr != nil && !errors.Is(gotErr, errDeclined) || wantErr == nil && (gotErr != nil || got != want) {
+	if (wantErr != nil && !errors.Is(gotErr, errDeclined)) || (wantErr == nil && (gotErr != nil || got != want)) {
 		return fmt.Errorf("program %d returned %d, %v; as plain Go, %d, %v\n%+v", p.Ledger, got, gotErr, want, wantErr, p)
 	}
 	if l := d.ledger(p.Ledger); !slices.Equal(l.applied, reference.applied) {

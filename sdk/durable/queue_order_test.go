@@ -68,7 +68,7 @@ func TestOrder_JobsMeetTheirTimeoutAcrossQueues(t *testing.T) {
 				timeout := sdk.JobTimeout(20 * time.Second)
 				jobs, err := sdk.SubmitBatch(w.ctx, w.Client(), c.function, make([]int, 16), timeout)
 				w.must(err)
-				if n := w.countSuccesses(jobs); n < c.want || c.want == 0 && n > 0 {
+				if n := w.countSuccesses(jobs); n < c.want || (c.want == 0 && n > 0) {
 					w.Errorf("%d jobs succeed, want %d", n, c.want)
 				}
 			})

@@ -145,7 +145,7 @@ func serveNoPageWithoutTheLogin(t *testing.T, n *Node) {
 	for _, target := range append(others, targets[:200]...) {
 		w := httptest.NewRecorder()
 		n.ApprovalLinks().ServeHTTP(w, httptest.NewRequest("GET", target, nil))
-		if w.Code != http.StatusNotFound || !isLinkPage(w.Header()) && w.Body.String() != "404 page not found\n" {
+		if w.Code != http.StatusNotFound || (!isLinkPage(w.Header()) && w.Body.String() != "404 page not found\n") {
 			t.Fatalf("ApprovalLinks, %s: status %d, %.80q", target, w.Code, w.Body)
 		}
 	}

@@ -132,7 +132,7 @@ func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) (resul
 	}()
 	result, err = next(replay.WithStepInterceptor(inner, t.step), input)
 	var delay interface{ Postponed() bool }
-	if err == nil || errors.As(err, &delay) && delay.Postponed() {
+	if err == nil || (errors.As(err, &delay) && delay.Postponed()) {
 		cause = nil
 	} else {
 		_ = err.Error()
@@ -191,7 +191,7 @@ func errorType(err error) string {
 	}
 	for {
 		name, inner := fmt.Sprintf("%T", err), errors.Unwrap(err)
-		if inner == nil || !strings.HasPrefix(name, "*fmt.") && !strings.HasPrefix(name, "*sdk.") {
+		if inner == nil || (!strings.HasPrefix(name, "*fmt.") && !strings.HasPrefix(name, "*sdk.")) {
 			return name
 		}
 		err = inner

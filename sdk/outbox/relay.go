@@ -128,7 +128,7 @@ func (r *relay) step(ctx context.Context) (int, error) {
 func (r *relay) known(ctx context.Context, ids ...string) ([]string, error) {
 	res, err := r.client.KnownJobs(ctx, ids...)
 	var api *sdk.APIError
-	if errors.Is(err, errors.ErrUnsupported) || errors.As(err, &api) && api.Code == "FORBIDDEN" {
+	if errors.Is(err, errors.ErrUnsupported) || (errors.As(err, &api) && api.Code == "FORBIDDEN") {
 		return nil, nil
 	}
 	var exist []string

@@ -126,7 +126,7 @@ func bank(idempotentCharge, idempotentRefund bool) func() sdktest.Scenario[int] 
 		return sdktest.Scenario[int]{
 			Options: []sdktest.Option{sdktest.Register(kitPay.Bind(pay), kitUndo.Bind(refund), kitMail.Bind(attemptNumber))},
 			Check: func(_ int, err error) error {
-				if err == nil && balance != 1 || err != nil && balance != 0 {
+				if (err == nil && balance != 1) || (err != nil && balance != 0) {
 					return fmt.Errorf("balance %d after error %v", balance, err)
 				}
 				return nil

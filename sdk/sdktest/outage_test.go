@@ -105,7 +105,7 @@ func TestOutage_StopsOnlyTasksThatMustNotOverlap(t *testing.T) {
 		}
 		for _, k := range cases {
 			_, err := k.job.Await(t.Context())
-			if dies := len(k.attempts) == 1 && k.attempts[0] != "SUCCESS"; errors.Is(err, sdk.ErrJobFailed) != dies || err != nil && !dies {
+			if dies := len(k.attempts) == 1 && k.attempts[0] != "SUCCESS"; errors.Is(err, sdk.ErrJobFailed) != dies || (err != nil && !dies) {
 				t.Errorf("%s: %v", k.name, err)
 			}
 			if got := attemptsOf(t, client, k.job.ID()); k.attempts != nil && !slices.Equal(got, k.attempts) {

@@ -39,7 +39,7 @@ func (p place) suits(kind string) bool {
 		return true
 	}
 	losesWorker := kind == "crash" || kind == "stall"
-	return losesWorker && !p.runsOnce || kind == "retry" && !p.lastAttempt
+	return (losesWorker && !p.runsOnce) || (kind == "retry" && !p.lastAttempt)
 }
 
 // admits reports whether a kind of fault can be injected at the place.

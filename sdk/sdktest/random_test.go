@@ -313,7 +313,7 @@ func (x *chaos) checkCounters() {
 		return
 	}
 	ends := n.Completions + n.Failures + n.Crashes + n.Releases + n.Snoozes
-	if n.Grants < ends || n.Grants > ends && n.JobsCanceled == 0 || n.JobsSubmitted != 12 || n.JobsSucceeded != 12 {
+	if n.Grants < ends || (n.Grants > ends && n.JobsCanceled == 0) || n.JobsSubmitted != 12 || n.JobsSucceeded != 12 {
 		x.t.Errorf("%d attempts ended %d times; counters %v", n.Grants, ends, n)
 	}
 	x.t.Logf("%d runs of the task; counters %v", x.runs.Load(), n)

@@ -57,7 +57,7 @@ func TestRealTime_HasTheOptionsOfVirtualTime(t *testing.T) {
 				return nil
 			}}
 		}, sdktest.RealTime())
-		if (found == nil) != (want == "") || found != nil && found.Schedule != want {
+		if (found == nil) != (want == "") || (found != nil && found.Schedule != want) {
 			t.Errorf("with at most %d calls: %v", most, found)
 		}
 	}

@@ -158,7 +158,7 @@ func TestCluster_ScheduleVerbs(t *testing.T) {
 		for want := range 2 {
 			done, err := client.BackfillSchedule(ctx, "daily", time.Now().Add(-240*time.Hour), time.Now())
 			check(err)
-			if done.Created+done.Existing != 10 || want == 1 && done.Created > 0 {
+			if done.Created+done.Existing != 10 || (want == 1 && done.Created > 0) {
 				t.Errorf("backfill %d: %+v", want, done)
 			}
 		}

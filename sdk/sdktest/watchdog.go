@@ -121,7 +121,7 @@ func (h *harness) watch(ctx context.Context, timeout time.Duration) {
 		switch d := h.diagnose(ctx); {
 		case d.timer, d.other && h.script.realTime():
 			active = time.Now()
-		case d.noHandler && !d.other || idle >= p.stuckAfter:
+		case (d.noHandler && !d.other) || idle >= p.stuckAfter:
 			h.abort(fmt.Errorf("%w:\n\t%s", errCannotFinish, strings.Join(d.lines, "\n\t")))
 		}
 	}

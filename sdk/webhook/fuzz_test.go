@@ -32,7 +32,7 @@ func FuzzVerify(f *testing.F) {
 		}
 		for _, scheme := range []string{Standard, GitHub, Stripe} {
 			m, err := Verify(scheme, h, body, secrets, now, time.Minute)
-			if !errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrSignature) && (err != nil || string(body) != original || scheme == Standard && m.ID != "m") {
+			if !errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrSignature) && (err != nil || string(body) != original || (scheme == Standard && m.ID != "m")) {
 				t.Fatalf("%s: %+v, %v", scheme, m, err)
 			}
 		}
@@ -40,7 +40,7 @@ func FuzzVerify(f *testing.F) {
 		m, err := Verify(Standard, h, body, secrets, now, time.Minute)
 		var members map[string]any
 		whole := json.Unmarshal(body, &members) == nil
-		if want, has := members["type"].(string); err != nil || whole && has && m.Event != want {
+		if want, has := members["type"].(string); err != nil || (whole && has && m.Event != want) {
 			t.Fatalf("signed: %+v, %v; want the type %q", m, err, want)
 		}
 	})

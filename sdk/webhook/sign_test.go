@@ -155,7 +155,7 @@ func TestVerify_Stripe(t *testing.T) {
 	} {
 		h := http.Header{"Stripe-Signature": {header}}
 		m, err := Verify(Stripe, h, []byte(body), [][]byte{key}, at, time.Minute)
-		if !errors.Is(err, want) || err == nil && (m.ID != "evt_1" || m.Event != "charge.succeeded") {
+		if !errors.Is(err, want) || (err == nil && (m.ID != "evt_1" || m.Event != "charge.succeeded")) {
 			t.Errorf("%s: %+v, %v", header, m, err)
 		}
 	}

@@ -172,7 +172,7 @@ type field struct {
 // read consumes the next value if name matches want, and reports whether it did.
 func (f *field) read(d *json.Decoder, name, want string) bool {
 	exact := name == want
-	if !strings.EqualFold(name, want) || f.exact && !exact {
+	if !strings.EqualFold(name, want) || (f.exact && !exact) {
 		return false
 	}
 	var value any

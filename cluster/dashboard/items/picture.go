@@ -105,7 +105,7 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 			break
 		}
 		p.Cut = read >= maxRecords
-		if p.Cut || uint64(read) >= counted && time.Since(began) > catchUpTime {
+		if p.Cut || (uint64(read) >= counted && time.Since(began) > catchUpTime) {
 			break
 		}
 	}

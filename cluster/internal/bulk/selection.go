@@ -224,7 +224,7 @@ func (s *Selection) applies(c fsm.Candidate) bool {
 	state := c.State()
 	// Somebody has decided against a canceled job, so it runs again only if the filter names it.
 	namesCanceled := s.query.State == fsm.JobCanceled || s.named != nil
-	retryable := state == fsm.JobFailure || state == fsm.JobCanceled && namesCanceled
+	retryable := state == fsm.JobFailure || (state == fsm.JobCanceled && namesCanceled)
 	switch s.Action {
 	case fsmpb.Bulk_CANCEL:
 		return !state.Ended()

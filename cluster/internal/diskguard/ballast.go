@@ -49,7 +49,7 @@ func GrowBallast(dir string, size, room uint64) (err error) {
 func RemoveBallast(fs vfs.FS, dir string) (size uint64, err error) {
 	path := fs.PathJoin(dir, BallastFile)
 	info, err := atomicfile.Lstat(fs, path)
-	if errors.Is(err, os.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+	if errors.Is(err, os.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
 		return 0, nil
 	} else if err != nil {
 		return 0, err

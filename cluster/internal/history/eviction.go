@@ -31,7 +31,7 @@ func victim(all map[Key]*series, k Key, nowMS int64) (victim Key, found bool) {
 			continue
 		}
 		// Prefer the namespace with the most series, and in it the one that has been idle longest.
-		if count > most || count == most && one.LastMS < oldestMS {
+		if count > most || (count == most && one.LastMS < oldestMS) {
 			victim, found, most, oldestMS = key, true, count, one.LastMS
 		}
 	}

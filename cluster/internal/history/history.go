@@ -61,7 +61,7 @@ func (s *Store) series(k Key, nowMS int64) *series {
 		return found
 	}
 	if len(all) >= maxSeries {
-		if s.full[""] || s.full[k.Namespace] && !isTotal(k) {
+		if s.full[""] || (s.full[k.Namespace] && !isTotal(k)) {
 			return nil
 		}
 		evicted, found := victim(all, k, nowMS)
@@ -202,7 +202,7 @@ func (s *Store) Totals(namespace string, span time.Duration) (all []Total) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, one := range s.data.Series {
-		if k.Namespace != namespace || k.Queue == "" && k.Task == "" {
+		if k.Namespace != namespace || (k.Queue == "" && k.Task == "") {
 			continue
 		}
 		all = append(all, Total{

@@ -18,7 +18,7 @@ func (s *Store) addJobs(samples []*fsm.Sample, nowMS int64) {
 	full := map[string]bool{} // as Store.full
 	for _, sample := range samples {
 		k := sample.Route
-		if k == (Key{}) || all[k] == nil && full[k.Namespace] {
+		if k == (Key{}) || (all[k] == nil && full[k.Namespace]) {
 			continue
 		}
 		if all[k] == nil && len(all) >= maxSeries {

@@ -111,7 +111,7 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 		return outcome{Lease: only.Lease}, err
 	}
 	switch hasResult := len(o.Result) > 0 && string(o.Result) != "null"; {
-	case o.Lease == nil || o.Error != nil && (o.Release || hasResult) || o.Release && hasResult:
+	case o.Lease == nil || (o.Error != nil && (o.Release || hasResult)) || (o.Release && hasResult):
 		return o, errors.New("a report needs a lease, and at most one of result, error and release")
 	case o.LeaseLost && !o.Release:
 		return o, errors.New("leaseLost requires release")
@@ -150,7 +150,7 @@ func (r *reporter) send(ctx context.Context, outcomes []outcome, reject func(l l
 		default:
 			return err
 		}
-		if len(work.Reports) == 0 || size <= smallBody && i < len(outcomes)-1 {
+		if len(work.Reports) == 0 || (size <= smallBody && i < len(outcomes)-1) {
 			continue
 		}
 		res, err := r.h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: r.q.Session, Namespace: r.q.Namespace, Work: work}))

@@ -27,7 +27,7 @@ func parseDecimal(text string) decimal {
 	}
 	whole, fraction, hasPoint := strings.Cut(text, ".")
 	leadingZero := len(whole) > 1 && whole[0] == '0' // 007 is a code, not the number 7
-	if !isDigits(whole) || leadingZero || hasPoint && !isDigits(fraction) {
+	if !isDigits(whole) || leadingZero || (hasPoint && !isDigits(fraction)) {
 		return decimal{}
 	}
 	padded := strings.TrimLeft(whole+fraction, "0")

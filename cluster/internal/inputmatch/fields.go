@@ -136,7 +136,7 @@ func (f *field) equals(v gjson.Result) bool {
 	case gjson.String:
 		return v.Str == f.value
 	case gjson.Number:
-		return v.Raw == f.value || f.number.valid && parseDecimal(v.Raw) == f.number
+		return v.Raw == f.value || (f.number.valid && parseDecimal(v.Raw) == f.number)
 	case gjson.True:
 		return f.value == "true"
 	case gjson.False:

@@ -77,5 +77,5 @@ func (f *inputFilter) Excerpt(c fsm.Candidate, n int) string {
 
 // mentions reports whether a text search finds a job. The text must be in lower case.
 func mentions(c fsm.Candidate, text string) bool {
-	return c.Mentions(text) || mayBeID(text) && hasID(c.ID, []byte(strings.ToUpper(text)))
+	return c.Mentions(text) || (mayBeID(text) && hasID(c.ID, []byte(strings.ToUpper(text))))
 }

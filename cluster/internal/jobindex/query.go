@@ -44,7 +44,7 @@ func ParseFilter(namespace string, q Request, state string) (Filter, error) {
 	if f.Time, known = times[t.GetOf()]; !known {
 		return f, invalid("invalid time.of %.32q: use CREATED, FINISHED or ACTIVE", t.GetOf())
 	}
-	if f.SinceMS < 0 || f.UntilMS < 0 || f.UntilMS != 0 && f.UntilMS <= f.SinceMS {
+	if f.SinceMS < 0 || f.UntilMS < 0 || (f.UntilMS != 0 && f.UntilMS <= f.SinceMS) {
 		return f, invalid("invalid time range: since must be before until, and neither before 1970")
 	}
 	if max(len(f.Queue), len(f.Task), len(f.Partition)) > maxText {
@@ -159,7 +159,7 @@ func (q *Query) Keeps(c fsm.Candidate) bool {
 
 // Test applies all conditions, without an index.
 func (q *Query) Test(c fsm.Candidate) inputmatch.Verdict {
-	if !c.Fits(&q.Stored) || !q.Keeps(c) || q.text != "" && !mentions(c, q.text) {
+	if !c.Fits(&q.Stored) || !q.Keeps(c) || (q.text != "" && !mentions(c, q.text)) {
 		return inputmatch.No
 	}
 	return q.testInput(c)
@@ -174,7 +174,7 @@ func (q *Query) waitingStep(c fsm.Candidate) *fsm.StepActivity {
 // Elsewhere reports whether a running job matches the query's queue or task only by a step that it
 // has finished or not reached.
 func (q *Query) Elsewhere(c fsm.Candidate) bool {
-	if q.Queue == "" && q.Task == "" || c.State() != fsm.JobRunning {
+	if (q.Queue == "" && q.Task == "") || c.State() != fsm.JobRunning {
 		return false
 	}
 	_, at := c.Summary().Current(q.Queue, q.Task, q.held)

@@ -100,7 +100,7 @@ func (w *world) step(t *testing.T, r *rand.Rand) {
 func (w *world) want(f Filter, state string) (ids []fsm.JobID) {
 	full := map[string]bool{}
 	for _, j := range w.jobs {
-		full[j.key] = full[j.key] || j.task == "b" && j.state == "STARTED"
+		full[j.key] = full[j.key] || (j.task == "b" && j.state == "STARTED")
 	}
 	for _, j := range w.jobs {
 		is := j.state
@@ -166,7 +166,7 @@ func TestIndex_AgreesWithTheHistoryOfTheJobs(t *testing.T) {
 		for _, f := range []Filter{{}, {Queue: "idle"}, {Task: "b", Partition: "x"}, {Errors: true}, {SinceMS: w.Wall() - 60}} {
 			f.Namespace = "default"
 			counts, err := x.Count(t.Context(), f, ByPartition, UnsuccessfulFirst)
-			if err != nil || counts.Partial && x == whole {
+			if err != nil || (counts.Partial && x == whole) {
 				t.Fatalf("round %d: %+v, %v", round, counts, err)
 			}
 			for _, state := range []string{"", "RUNNING", "PENDING", "THROTTLED", "STARTED", "RETRY", "SUCCESS", "CANCELED"} {
@@ -188,7 +188,7 @@ func TestIndex_AgreesWithTheHistoryOfTheJobs(t *testing.T) {
 				for _, g := range counts.Groups {
 					inGroups += count(g)
 				}
-				exact := !counts.Partial || counts.OnlySuccessPartial && f.states() != nil
+				exact := !counts.Partial || (counts.OnlySuccessPartial && f.states() != nil)
 				if got := count(&counts.Total); exact && (got != len(want) || inGroups != got) {
 					t.Fatalf("round %d, %+v: counted %d, and %d in groups, want %d", round, f, got, inGroups, len(want))
 				}

@@ -171,7 +171,7 @@ func (s *search) scan(after, until fsm.JobID) (done bool, err error) {
 			return false
 		}
 		s.found.Searched++
-		has := bytes.Contains(k.Text, []byte(s.text)) || s.id != nil && hasID(k.ID, s.id)
+		has := bytes.Contains(k.Text, []byte(s.text)) || (s.id != nil && hasID(k.ID, s.id))
 		if !has {
 			has, failed = s.graphMatches(k.Graph)
 		}

@@ -122,7 +122,7 @@ func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) 
 // elements checks the content of a page or of an inline bucket.
 func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) error {
 	flags, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
-	if flags != boltBranch && flags != boltLeaf || boltHeader+count*boltElement > len(page) || flags == boltBranch && count == 0 {
+	if (flags != boltBranch && flags != boltLeaf) || boltHeader+count*boltElement > len(page) || (flags == boltBranch && count == 0) {
 		return atomicfile.Corruptf("invalid page type in bucket %q", bucket)
 	}
 	keys, at := make([][]byte, count), func(i int) []byte { return page[boltHeader+i*boltElement:] }
@@ -148,7 +148,7 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 		if i > 0 {
 			low = keys[i-1]
 		}
-		if order := bytes.Compare(keys[i], low); low != nil && (order < 0 || order == 0 && i > 0) || end != nil && bytes.Compare(keys[i], end) >= 0 {
+		if order := bytes.Compare(keys[i], low); (low != nil && (order < 0 || (order == 0 && i > 0))) || (end != nil && bytes.Compare(keys[i], end) >= 0) {
 			return atomicfile.Corruptf("the keys of bucket %q are out of order", bucket)
 		}
 	}

@@ -94,7 +94,7 @@ func (c *ChecksumLog) read(index uint64, l *raft.Log) error {
 		return atomicfile.Corruptf("cannot read log entry %d: %v", index, err)
 	case err != nil:
 		return err
-	case l.Index != index || len(l.Extensions) > 0 && string(l.Extensions) != string(entryChecksum(l)):
+	case l.Index != index || (len(l.Extensions) > 0 && string(l.Extensions) != string(entryChecksum(l))):
 		return atomicfile.Corruptf("checksum mismatch in log entry %d", index)
 	}
 	return nil

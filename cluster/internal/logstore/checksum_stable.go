@@ -30,7 +30,7 @@ func (c *ChecksumStable) Set(key, value []byte) error {
 
 func (c *ChecksumStable) Get(key []byte) (value []byte, err error) {
 	err = catchFaults(func() (err error) { value, err = c.StableStore.Get([]byte(checksumPrefix + string(key))); return err })
-	if IsNotFound(err) || err == nil && len(value) == 0 { // stores report a missing key differently
+	if IsNotFound(err) || (err == nil && len(value) == 0) { // stores report a missing key differently
 		err = catchFaults(func() (err error) { value, err = c.StableStore.Get(key); return err })
 		return value, err
 	}
@@ -62,7 +62,7 @@ func (c *ChecksumStable) GetUint64(key []byte) (uint64, error) {
 // numberBytes reads an encoded number, which may be from before there were checksums.
 func numberBytes(c *ChecksumStable, key []byte) ([]byte, error) {
 	value, err := c.StableStore.Get([]byte(checksumPrefix + string(key)))
-	if IsNotFound(err) || err == nil && len(value) == 0 {
+	if IsNotFound(err) || (err == nil && len(value) == 0) {
 		var n uint64
 		err := catchFaults(func() (err error) { n, err = c.StableStore.GetUint64(key); return err })
 		return binary.BigEndian.AppendUint64(nil, n), err

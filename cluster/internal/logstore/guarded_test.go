@@ -49,7 +49,7 @@ func TestGuardedLog_TruncationNeverPassesTheFlushedIndex(t *testing.T) {
 			if err := g.DeleteRange(first, high); err != nil {
 				r.Fatal(err)
 			}
-			if first, _ := g.FirstIndex(); flushed > 0 && first > flushed || flushed == 0 && first != 1 {
+			if first, _ := g.FirstIndex(); (flushed > 0 && first > flushed) || (flushed == 0 && first != 1) {
 				r.Fatalf("the log begins at %d, flushed is %d", first, flushed)
 			}
 			if last, _ := g.LastIndex(); last != 100 || len(*fails) != 0 {

@@ -47,7 +47,7 @@ func checkMarkNotLost(dir string) error {
 	}
 	path := filepath.Join(dir, logDir, markFile)
 	info, err := os.Stat(path)
-	if err == nil && info.Size() >= markBytes || err != nil && !errors.Is(err, os.ErrNotExist) {
+	if (err == nil && info.Size() >= markBytes) || (err != nil && !errors.Is(err, os.ErrNotExist)) {
 		return err
 	}
 	if voted, err := HasVotes(dir); err != nil || !voted {

@@ -131,7 +131,7 @@ func (r *run) advanceLog() action {
 		if target == 0 {
 			target = status.CommitIndex + entries
 		}
-		if status.CommitIndex < target || r.plan.ShortLog && status.FirstLogIndex < target {
+		if status.CommitIndex < target || (r.plan.ShortLog && status.FirstLogIndex < target) {
 			return errors.New("the log has not advanced enough")
 		}
 		return nil

@@ -144,7 +144,7 @@ func drawProcedure(random *rand.Rand, voters int, degraded bool) Procedure {
 		resize = append(resize, Remove, Remove)
 	}
 	// A machine that is down should miss changes of the members, and return with a wrong list.
-	if random.IntN(5) == 0 || degraded && random.IntN(2) == 0 {
+	if random.IntN(5) == 0 || (degraded && random.IntN(2) == 0) {
 		return oneOf(random, resize...)
 	}
 	return oneOf(random, Replace, Replace, LoseDisk, LoseDisk, Maintain, Move, Move, MoveAll,
@@ -159,7 +159,7 @@ func drawFault(random *rand.Rand, degraded bool) Fault {
 		Duration: oneOf(random, 0, time.Second, 3*time.Second, 12*time.Second, maxOutage+5*time.Second),
 	}
 	switch {
-	case random.IntN(16) == 0 || degraded && random.IntN(4) == 0:
+	case random.IntN(16) == 0 || (degraded && random.IntN(4) == 0):
 		fault.Kind = PowerLoss
 		fault.Victim = Everyone
 		fault.Duration = time.Second

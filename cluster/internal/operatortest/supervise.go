@@ -68,7 +68,7 @@ func (r *run) checkServing() {
 // checkProgress gives the action more time only while it waits for a repair, which always comes.
 func (r *run) checkProgress() {
 	needed := r.action.needs
-	if len(r.outages) > 0 && !hasMajority(r.nodes) || needed != nil && needed.failed {
+	if (len(r.outages) > 0 && !hasMajority(r.nodes)) || (needed != nil && needed.failed) {
 		r.deadline = time.Now().Add(maxActionTime)
 	}
 	if time.Since(r.deadline) > r.action.grace {

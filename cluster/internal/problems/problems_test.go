@@ -262,7 +262,7 @@ func TestFind_OnlyRepeatedInterruptionsByShutdownsAreAProblem(t *testing.T) {
 	for times, want := range []int{0, 0, 0, 1, 1} {
 		r.MostRestarted.Times = uint32(times)
 		got := find(Facts{Lost: lost, Census: []*fsm.RouteCensus{r}})
-		if len(got) != want || want > 0 && !strings.Contains(got[0].Evidence, "a grace period of 10") {
+		if len(got) != want || (want > 0 && !strings.Contains(got[0].Evidence, "a grace period of 10")) {
 			t.Errorf("after %d interruptions: %v", times, got)
 		}
 	}

@@ -29,7 +29,7 @@ func (f *Facts) oldest(queue string, pick func(*fsm.WaitingRoute) fsm.WaitingTas
 }
 
 func older(a, b fsm.WaitingTask) fsm.WaitingTask {
-	if a.SinceMS == 0 || b.SinceMS != 0 && b.SinceMS < a.SinceMS {
+	if a.SinceMS == 0 || (b.SinceMS != 0 && b.SinceMS < a.SinceMS) {
 		return b
 	}
 	return a
@@ -94,7 +94,7 @@ func (f *Facts) queuesWithoutWorkers() []found {
 
 // unserved reports whether a task, or others before it, have lacked a worker for stalledAfter.
 func (f *Facts) unserved(t fsm.WaitingTask, k history.Key) bool {
-	return f.lasts(t.SinceMS, stalledAfter) || t.SinceMS != 0 && f.neverStarts(k)
+	return f.lasts(t.SinceMS, stalledAfter) || (t.SinceMS != 0 && f.neverStarts(k))
 }
 
 // ranLately reports whether a queue had a worker within stalledAfter, however old its backlog is.

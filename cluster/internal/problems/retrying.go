@@ -49,7 +49,7 @@ func (f *Facts) withRetrying(all []found, failed map[string]uint64) []found {
 		switch {
 		case i >= 0 && all[i].EndedMs == 0:
 			p = all[i].Problem
-			p.Severe = p.Severe || persists && f.retriesAreSevere(&r)
+			p.Severe = p.Severe || (persists && f.retriesAreSevere(&r))
 			if 2*max(r.Retrying, 1)*uint64(r.MostFailed.Times) < failed[r.Task] {
 				continue // most failures are of other tasks, which may have other errors
 			}

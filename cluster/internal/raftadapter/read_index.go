@@ -47,7 +47,7 @@ func (r *Rounds) Current() uint64 { return r.now.Load() }
 func (r *Rounds) Record(by raft.ServerID, a Ack) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if was := r.acks[by]; was.Term > a.Term || was.Term == a.Term && was.Round >= a.Round {
+	if was := r.acks[by]; was.Term > a.Term || (was.Term == a.Term && was.Round >= a.Round) {
 		return
 	}
 	r.acks[by] = a
@@ -66,7 +66,7 @@ func (r *Rounds) Confirm(self raft.ServerID, servers []raft.Server, since Ack) (
 			continue
 		}
 		voters++
-		if a := r.acks[s.ID]; s.ID == self || a.Term == since.Term && a.Round >= since.Round {
+		if a := r.acks[s.ID]; s.ID == self || (a.Term == since.Term && a.Round >= since.Round) {
 			votes++
 		}
 	}

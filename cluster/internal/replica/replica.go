@@ -278,7 +278,7 @@ func (r *Replica) exitAtEntry(m *fsm.Machine, code int, what string) *exit.Error
 	kinds := fsm.Kinds(logs[i].Data)
 	entry := strconv.FormatUint(at.Index, 10)
 	arguments := entry
-	if at.Firing || kinds == "" && at.Timer != "" {
+	if at.Firing || (kinds == "" && at.Timer != "") {
 		kinds, arguments = "a timer", entry+" --timer "+at.Timer
 	}
 	return &exit.Error{Code: exit.Invariant, Reason: fmt.Sprintf("log entry %s (%s) %s. If it stops every node after every "+

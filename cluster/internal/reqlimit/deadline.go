@@ -17,7 +17,7 @@ const smallHTTP2Body = 32 << 10
 // its path. The deadline has no effect once the body has been read, so a handler may wait longer.
 func WithDeadline(next http.Handler, isStream func(path string) bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		small := r.ContentLength == 0 || r.ProtoMajor > 1 && r.ContentLength > 0 && r.ContentLength <= smallHTTP2Body
+		small := r.ContentLength == 0 || (r.ProtoMajor > 1 && r.ContentLength > 0 && r.ContentLength <= smallHTTP2Body)
 		if !small && !isStream(r.URL.Path) {
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(BodyTimeout))
 		}

@@ -56,7 +56,7 @@ func endsAfter(t *testing.T, want time.Duration, run func() error) {
 	began := time.Now()
 	err := run()
 	took := time.Since(began)
-	if want == 0 && err != nil || want != 0 && (!errors.Is(err, errSilent) || (took-want).Abs() > 2*silenceCheck) {
+	if (want == 0 && err != nil) || (want != 0 && (!errors.Is(err, errSilent) || (took-want).Abs() > 2*silenceCheck)) {
 		t.Errorf("%v after %v, want a timeout after %v", err, took, want)
 	}
 }

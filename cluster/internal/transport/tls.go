@@ -263,7 +263,7 @@ func (s *TLS) closeInvalid() (closed int) {
 		}
 		changed := conn.checkedWith != set
 		conn.checkedWith = set
-		if now.After(conn.chain[0].NotAfter) || changed && set.Verify(conn.chain, nil) != nil {
+		if now.After(conn.chain[0].NotAfter) || (changed && set.Verify(conn.chain, nil) != nil) {
 			invalid = append(invalid, conn)
 		}
 	}
@@ -289,7 +289,7 @@ func (s *TLS) closeRemoved(isListed func(id string) bool) int {
 		}
 		listed := isListed(certs.Of(conn.chain[0]).Name)
 		revoked := s.revoked(conn.chain)
-		if conn.listed && !listed || conn.trusted && revoked {
+		if (conn.listed && !listed) || (conn.trusted && revoked) {
 			removed = append(removed, conn)
 		}
 		conn.listed = listed

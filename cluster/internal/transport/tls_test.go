@@ -101,7 +101,7 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 			}
 			defer conn.Close()
 			_, _ = conn.Write([]byte("hello"))
-			if err := <-got; test.refused == "" && err != nil || test.refused != "" && (err == nil || !strings.Contains(err.Error(), test.refused)) {
+			if err := <-got; (test.refused == "" && err != nil) || (test.refused != "" && (err == nil || !strings.Contains(err.Error(), test.refused))) {
 				t.Errorf("accepted with %v, want %q", err, test.refused)
 			}
 		})

@@ -25,7 +25,7 @@ var recenter = data.MapReduce("recenter", func(ctx context.Context, p Point, emi
 	all, err := centers.Get(ctx)
 	nearest, least := 0, math.Inf(1)
 	for i, c := range all {
-		if d := math.Hypot(c.X-p.X, c.Y-p.Y); d < least || d == least && i < nearest {
+		if d := math.Hypot(c.X-p.X, c.Y-p.Y); d < least || (d == least && i < nearest) {
 			nearest, least = i, d
 		}
 	}

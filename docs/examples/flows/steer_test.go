@@ -107,7 +107,7 @@ func TestReleases_NoStepIsStuck(t *testing.T) {
 		for seen, jobs := range map[string][]*sdk.Job[string]{"v1, billed": bound, "v2, debited": young, "v2, billed": rolled, "": free} {
 			for i, job := range jobs {
 				got, err := job.Await(t.Context())
-				if want := fmt.Sprintf("thing %d, seen by %s", i, seen); err != nil || seen != "" && got != want {
+				if want := fmt.Sprintf("thing %d, seen by %s", i, seen); err != nil || (seen != "" && got != want) {
 					t.Fatalf("%q, %v, and not %q", got, err, want)
 				}
 			}

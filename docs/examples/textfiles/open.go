@@ -68,7 +68,7 @@ func (f *File) readHead(n int) ([]byte, error) {
 // utf16Order returns the byte order of a file that starts like UTF-16, with a byte order mark or
 // with an ASCII character next to a NUL. It returns nil for other files.
 func utf16Order(head []byte, size int64) binary.ByteOrder {
-	text := func(b byte) bool { return b >= ' ' && b < 0x7f || b == '\t' || b == '\n' || b == '\r' }
+	text := func(b byte) bool { return (b >= ' ' && b < 0x7f) || b == '\t' || b == '\n' || b == '\r' }
 	switch {
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
 		return binary.LittleEndian

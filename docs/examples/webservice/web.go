@@ -45,7 +45,7 @@ func (s *service) login(only string, next http.Handler) http.HandlerFunc {
 		matches := func(entry string) bool {
 			return subtle.ConstantTimeCompare([]byte(entry), []byte(name+":"+password)) == 1
 		}
-		if !ok || !slices.ContainsFunc(strings.Split(s.users, ","), matches) || only != anyUser && name != only {
+		if !ok || !slices.ContainsFunc(strings.Split(s.users, ","), matches) || (only != anyUser && name != only) {
 			w.Header().Set("WWW-Authenticate", `Basic realm="articles"`)
 			http.Error(w, "Please log in.", http.StatusUnauthorized)
 			return

@@ -190,7 +190,7 @@ func (e *editor) spend(w *fsmpb.Workflow) {
 func (e *editor) add(all []*fsmpb.Workflow) (keys [][]byte, r *refusal.Refusal) {
 	var size uint64
 	for i, w := range all {
-		if !dag.ValidName(w.GetName()) || i > 0 && w.Name <= all[i-1].Name {
+		if !dag.ValidName(w.GetName()) || (i > 0 && w.Name <= all[i-1].Name) {
 			return nil, refusal.New(refusal.CodeInvalid, "workflows must have valid names, in ascending order")
 		}
 		size += Size(w)

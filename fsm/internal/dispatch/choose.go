@@ -202,7 +202,7 @@ func (d *Dispatcher) classHeads(q *Queue, k *Kind, c *class, ageing int64) (firs
 	}
 	if l := d.firstUnthrottled(q, k, c.byTag.Min); l != nil {
 		p := pick{lane: l, head: l.head, rank: l.rank(l.head, ageing), tag: l.tag}
-		if served.lane == nil || p.tag < served.tag || p.tag == served.tag && p.before(&served) {
+		if served.lane == nil || p.tag < served.tag || (p.tag == served.tag && p.before(&served)) {
 			served = p
 		}
 	}

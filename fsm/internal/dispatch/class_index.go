@@ -166,7 +166,7 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, prefetch bool) []*c
 		for order, tree := range x.trees[prio] {
 			// A full queue limit throttles every class, so none has to be visited.
 			if tree == nil || tree.Len() == 0 || d.blockedBy(q, d.overallLimits(q, &noKind)) ||
-				order == plainByHead && d.blockedBy(q, d.partitionLimits(q, &noKind, "")) {
+				(order == plainByHead && d.blockedBy(q, d.partitionLimits(q, &noKind, ""))) {
 				continue
 			}
 			var best classEntry

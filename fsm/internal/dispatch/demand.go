@@ -101,7 +101,7 @@ func (d *demand) take(limits []*Limit, partition string, n uint64) uint64 {
 			d.remaining[k] = d.allowed(l, l.States[k.partition])
 		}
 		n = min(n, d.remaining[k])
-		d.rateLimited = d.rateLimited || d.remaining[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
+		d.rateLimited = d.rateLimited || (d.remaining[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY)
 	}
 	for _, l := range limits {
 		d.remaining[key(l)] -= n

@@ -93,7 +93,7 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 				continue
 			}
 			head, waits := class.plain.window.Items.Min()
-			if e := in.entries[plainByHead]; e.head != head || waits && !in.unoffered && !q.index.trees[class.priority][plainByHead].Has(e) {
+			if e := in.entries[plainByHead]; e.head != head || (waits && !in.unoffered && !q.index.trees[class.priority][plainByHead].Has(e)) {
 				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.kind, e.head, head)
 			}
 		}
@@ -192,7 +192,7 @@ func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uin
 		}
 		prefetch := mayPrefetch(q.ID)
 		for _, g := range q.slotGroups {
-			if (g.Session.Shared == 0 && g.Free() > 0 && (prefetch || g.idle() > 0) || g.Session.freeShared() > 0) && g.Session.offersLane(p.Kind) {
+			if ((g.Session.Shared == 0 && g.Free() > 0 && (prefetch || g.idle() > 0)) || g.Session.freeShared() > 0) && g.Session.offersLane(p.Kind) {
 				bad("session %d has a free slot and %x waits", g.Session.ID, k)
 			}
 		}

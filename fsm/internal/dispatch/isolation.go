@@ -233,7 +233,7 @@ func (d *Dispatcher) startTrials(q *Queue, c *class) {
 		g := q.slotGroups[i]
 		s := g.Session
 		// A host that is not closed also prefetches suspects, or ordinary tasks would always be ahead of them.
-		hasRoom := g.hasIdleSlot() || (s.host.Open() || s.host.Admits) && s.Shared == 0 && g.Free() > 0 && d.mayPrefetch(q)
+		hasRoom := g.hasIdleSlot() || ((s.host.Open() || s.host.Admits) && s.Shared == 0 && g.Free() > 0 && d.mayPrefetch(q))
 		if !hasRoom || !s.host.Accepts(next.Suspect, d.state.NowMS, s.usedSlots() == 0) || !s.mayHost(c) {
 			i++
 			continue

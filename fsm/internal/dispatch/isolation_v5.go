@@ -10,7 +10,7 @@ const workersPerTrial = 4
 
 // hasOneSlot reports whether the session runs one task at a time, so that a trial costs it nothing.
 func (s *Session) hasOneSlot() bool {
-	return s.Shared == 1 || s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1
+	return s.Shared == 1 || (s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1)
 }
 
 // startSingleTrials starts the trials of one class that can start now. If the next one has to wait
@@ -63,13 +63,13 @@ func (d *Dispatcher) chooseHost(q *Queue, c *class, lengthMS int64) (host *SlotG
 	full := trials >= max(1, workers/workersPerTrial)
 	for _, g := range q.slotGroups {
 		s := g.Session
-		if !s.mayHost(c) || s.host.Running() || full && !s.hasOneSlot() {
+		if !s.mayHost(c) || s.host.Running() || (full && !s.hasOneSlot()) {
 			continue
 		}
-		if s.usedSlots() == 0 || s.host.Reserved && g.hasIdleSlot() && d.state.NowMS >= s.host.SinceMS+lengthMS {
+		if s.usedSlots() == 0 || (s.host.Reserved && g.hasIdleSlot() && d.state.NowMS >= s.host.SinceMS+lengthMS) {
 			return g, true
 		}
-		if host == nil || !host.Session.host.Reserved && (s.host.Reserved || s.usedSlots() < host.Session.usedSlots()) {
+		if host == nil || (!host.Session.host.Reserved && (s.host.Reserved || s.usedSlots() < host.Session.usedSlots())) {
 			host = g
 		}
 	}

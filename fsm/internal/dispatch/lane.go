@@ -200,7 +200,7 @@ func (d *Dispatcher) CountForPrefetch(q *Queue, kind uint32, noPrefetch bool, de
 		q.noPrefetchTasks = uint64(int64(q.noPrefetchTasks) + delta)
 		d.names.TouchQueue(q)
 	}
-	if delta < 0 && (noPrefetch && q.noPrefetchTasks == 0 || len(d.names.kindOfLane(kind).limits) > 0) {
+	if delta < 0 && ((noPrefetch && q.noPrefetchTasks == 0) || len(d.names.kindOfLane(kind).limits) > 0) {
 		d.Look(q)
 	}
 }

@@ -155,7 +155,7 @@ func (r *retrySearch) visit(p *pool.Pool[*SlotGroup]) {
 			return
 		}
 		n, least := g.Session.failuresOf(r.kind).Count, r.best.Session.failuresOf(r.kind).Count
-		if n < least || n == least && g.poolRank().Before(r.best.poolRank()) {
+		if n < least || (n == least && g.poolRank().Before(r.best.poolRank())) {
 			r.best = g
 		}
 		if n == 0 {

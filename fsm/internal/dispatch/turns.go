@@ -97,9 +97,9 @@ func (t *turnSearch) consider(member *SlotGroup) bool {
 	g := member.Session.Group(t.usual.Queue)
 	// Dedicated slots are filled before shared ones, which can take other work.
 	sameSort := (g.Session.Shared == 0) == (t.usual.Session.Shared == 0)
-	equallyIdle := sameSort && (g.poolRank().Idle == t.usual.poolRank().Idle || g.empty() && t.usual.empty())
+	equallyIdle := sameSort && (g.poolRank().Idle == t.usual.poolRank().Idle || (g.empty() && t.usual.empty()))
 	// A worker that fails quickly is always the most idle, so it shares with busier ones too.
-	if !equallyIdle && !t.failing || !t.d.mayReplace(t.usual, g) {
+	if (!equallyIdle && !t.failing) || !t.d.mayReplace(t.usual, g) {
 		return false
 	}
 	if t.distance(g) < t.distance(t.best) {

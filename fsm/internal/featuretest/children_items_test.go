@@ -140,7 +140,7 @@ func TestExpand_ATaskSaysWhatComesNext(t *testing.T) {
 			}
 			h.Apply(fsmtest.Complete(r.Grants[0], `"done"`))
 		}
-		if j := h.Job(jobA); j.State.String() != want || want == "SUCCESS" && h.Result(jobA) != `"done"` {
+		if j := h.Job(jobA); j.State.String() != want || (want == "SUCCESS" && h.Result(jobA) != `"done"`) {
 			t.Errorf("%.30s: %s, %+v", plan, j.State, j.Error)
 		}
 		h.Replay(100)

@@ -67,7 +67,7 @@ func (s *undoScenario) apply(commands ...*fsmpb.Command) {
 	}
 	for _, g := range r.Grants {
 		s.trace = append(s.trace, s.describe(g))
-		if s.hangs[g.Step] && g.Kind != "u" || s.hangs[s.describe(g)] {
+		if (s.hangs[g.Step] && g.Kind != "u") || s.hangs[s.describe(g)] {
 			s.hanging = append(s.hanging, g)
 		} else {
 			s.running = append(s.running, g)
@@ -124,7 +124,7 @@ func (s *undoScenario) do(want string, commands ...*fsmpb.Command) {
 func (s *undoScenario) revoked(g txn.Grant) bool { return s.hangs[g.Step] && g.Kind != "u" }
 
 func (s *undoScenario) report(g txn.Grant, label string) *fsmpb.Command {
-	if s.dies[label] || s.dies[g.Step] && g.Kind != "u" {
+	if s.dies[label] || (s.dies[g.Step] && g.Kind != "u") {
 		return fsmtest.Failure(g, "no", true)
 	}
 	if g.Kind == "u" {

@@ -167,7 +167,7 @@ func TestUndo_WaitsForTheWorker(t *testing.T) {
 func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 	l := newLab(t)
 	l.fail = func(g txn.Grant) *fsmpb.Command {
-		if g.Step == "last" || g.Kind == "u" && g.Step == "a" {
+		if g.Step == "last" || (g.Kind == "u" && g.Step == "a") {
 			return fsmtest.Failure(g, "no", true)
 		}
 		return nil
@@ -203,7 +203,7 @@ func (l *lab) forks(want string) {
 	v := l.M.View()
 	defer v.Close()
 	_, err := v.Fork(jobA, "last", nil, nil)
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		l.t.Errorf("a new job from its last step: %v, not %q", err, want)
 	}
 }

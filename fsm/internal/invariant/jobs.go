@@ -38,7 +38,7 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 	left, progresses := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
 	held := c.checkFeaturesOf(j)
 	progresses = held || c.deferred[j.ID] || startDue || progresses || j.State == record.JobPaused
-	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.HasPauseRecord || !has && j.State == record.JobPaused {
+	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.HasPauseRecord || (!has && j.State == record.JobPaused) {
 		c.Bad("job %s is %s, has a halt: %v, and says %v", j.ID, j.State, has, j.HasPauseRecord)
 	}
 	for i := range j.Steps {
@@ -72,7 +72,7 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) {
 		c.Bad("job %s has %d steps left and says %d", j.ID, left, j.Left)
 	}
-	if !j.State.Ended() && (!progresses || left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused) {
+	if !j.State.Ended() && (!progresses || (left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused)) {
 		c.Bad("job %s is %s with nothing runnable, leased or due (law 7)", j.ID, j.State)
 	}
 }
@@ -228,7 +228,7 @@ func (c *Checker) checkAttempts(ref record.TaskRef, tk *job.Task) {
 
 // checkQueueTimeout checks that a PENDING task has a queue timeout exactly if it needs one.
 func (c *Checker) checkQueueTimeout(sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
-	limited := sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) || tk.Suspicion.Level() == job.AwaitsTrial
+	limited := (sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{})) || tk.Suspicion.Level() == job.AwaitsTrial
 	if limited != (tk.Due > 0) && (limited || sp.RetryExpiry(tk) == 0) { // a retry queued before VersionQueueRules has no timer
 		c.Bad("task %s is PENDING, its wait limited: %v, until %d", ref, limited, tk.Due)
 	}

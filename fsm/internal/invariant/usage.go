@@ -19,7 +19,7 @@ func (c *Checker) checkUsage(j *job.Job, home uint32) {
 		h := job.ReadJournal(c.M.Disk, j.Ref(uint32(i)))
 		n += h.Bytes + h.QueuedBytes + h.Messages.ReceiptBytes
 	}
-	if j.Input != nil && c.M.Disk.Get(record.KeyInput(j.ID)) != nil || j.Result != nil && c.M.Disk.Get(record.KeyResult(j.Ref(0))) != nil {
+	if (j.Input != nil && c.M.Disk.Get(record.KeyInput(j.ID)) != nil) || (j.Result != nil && c.M.Disk.Get(record.KeyResult(j.Ref(0))) != nil) {
 		c.Bad("job %s carries a value that has a key too", j.ID)
 	}
 	if n != j.Bytes {

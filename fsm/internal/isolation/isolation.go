@@ -133,7 +133,7 @@ func (h *Host) Accepts(s Suspect, now int64, empty bool) bool {
 	case h.Isolating():
 		return h.taken < min(h.size, s.Size)
 	}
-	return empty || h.Admits || h.Reserved && now >= h.SinceMS+s.LengthMS
+	return empty || h.Admits || (h.Reserved && now >= h.SinceMS+s.LengthMS)
 }
 
 // Take adds a suspect that gets the fencing token f to the running trial, or starts one with it.

@@ -42,7 +42,7 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 		s, when := &j.Steps[i], g.Step(dag.StepID(i)).When
 		_, evaluated := s.Decided()
 		// Steps that evaluated their conditions before VersionRerun have no mark.
-		evaluated = evaluated || history[i].Began || !j.State.Ended() && s.State != record.TaskBlocked && s.State != record.TaskScheduled
+		evaluated = evaluated || history[i].Began || (!j.State.Ended() && s.State != record.TaskBlocked && s.State != record.TaskScheduled)
 		for n := range when {
 			c, key := &when[n], DecisionKey(&when[n])
 			d := byKey[key]

@@ -67,14 +67,14 @@ func addressLength(s string, start int) int {
 	last := ""
 	for wordByte(s, at+1) && (labels == 0 || s[at] == '.') {
 		end := at + 1
-		for wordByte(s, end) || end < len(s) && s[end] == '-' {
+		for wordByte(s, end) || (end < len(s) && s[end] == '-') {
 			end++
 		}
 		labels++
 		last = s[at+1 : end]
 		at = end
 	}
-	if labels < 2 || strings.ContainsAny(last, "0123456789") && !strings.HasPrefix(last, "xn--") {
+	if labels < 2 || (strings.ContainsAny(last, "0123456789") && !strings.HasPrefix(last, "xn--")) {
 		return 0
 	}
 	return at - start

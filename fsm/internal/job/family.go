@@ -67,7 +67,7 @@ func (j *Job) HasRetriedMembers(r Reader) bool {
 // Active reports whether j or its family is at work: j is unfinished or being compensated, or it
 // has retried members.
 func (j *Job) Active(r Reader) bool {
-	return !j.State.Ended() || j.Plan.Graph.Compensable() && Unsettled(r, j.ID) || j.HasRetriedMembers(r)
+	return !j.State.Ended() || (j.Plan.Graph.Compensable() && Unsettled(r, j.ID)) || j.HasRetriedMembers(r)
 }
 
 // FamilyKey returns the hash of the unique key that j's family runs under, or nil. Throttle and

@@ -58,7 +58,7 @@ func nextToken(s string) (n int, variable bool) {
 // wordLength returns the length in bytes of the word at the start of s. A word consists of letters
 // and digits, and may contain '-' and '_' between them.
 func wordLength(s string) (n int) {
-	for n < len(s) && (wordByte(s, n) || n > 0 && (s[n] == '-' || s[n] == '_') && wordByte(s, n+1)) {
+	for n < len(s) && (wordByte(s, n) || (n > 0 && (s[n] == '-' || s[n] == '_') && wordByte(s, n+1))) {
 		n++
 	}
 	return n
@@ -69,7 +69,7 @@ func wordByte(s string, i int) bool {
 		return false
 	}
 	c := s[i]
-	return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || c >= utf8.RuneSelf
+	return ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || c >= utf8.RuneSelf
 }
 
 // firstFrame returns the function that panicked in a Go stack trace: the first one after the panic

@@ -125,7 +125,7 @@ func (x *Entry) RetriedIfLast() bool {
 
 // Accepts reports whether a signal with a name would finish the entry.
 func (x *Entry) Accepts(signal string) bool {
-	return x.Kind == EntrySignal && x.Name == signal || slices.Contains(x.Cases, Case{Signal: signal})
+	return (x.Kind == EntrySignal && x.Name == signal) || slices.Contains(x.Cases, Case{Signal: signal})
 }
 
 // Signal returns the name of the signal that the entry has consumed, or "".

@@ -115,7 +115,7 @@ const shortAttemptMS = 1000
 // crash limit or a unique key depends on when they start. The answer does not change during the
 // job's lifetime.
 func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
-	if ms := AttemptTimeoutMS(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
+	if ms := AttemptTimeoutMS(&sp.Opts); (ms > 0 && ms < shortAttemptMS) || sp.Opts.QueueWaitMS > 0 {
 		return true
 	}
 	if j.NoPrefetch && sp.Retry.CrashLimit == 1 { // the cluster cannot tell whether a prefetched task has run
@@ -127,5 +127,5 @@ func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
 
 // endsAtStart reports whether starting a job changes how its unique key treats later submissions.
 func endsAtStart(u *fsmpb.Unique) bool {
-	return u.GetMode() == fsmpb.Unique_UNIQUE && u.GetScope() == fsmpb.Unique_UNTIL_START || u.GetMode() == fsmpb.Unique_KEEP_LATEST
+	return (u.GetMode() == fsmpb.Unique_UNIQUE && u.GetScope() == fsmpb.Unique_UNTIL_START) || u.GetMode() == fsmpb.Unique_KEEP_LATEST
 }

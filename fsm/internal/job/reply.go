@@ -23,7 +23,7 @@ func CheckReplies(replies []*fsmpb.Reply) *refusal.Refusal {
 				"a task may send %d replies, with %d bytes in total: reply with references to large values", MaxReplies, MaxInline)
 		case len(r.GetRequest()) != len(record.KeyHash{}):
 			return refusal.New(refusal.CodeInvalid, "a reply needs the ID of its request")
-		case e != nil && len(r.Value) > 0 || e == nil && !json.Valid(r.Value):
+		case (e != nil && len(r.Value) > 0) || (e == nil && !json.Valid(r.Value)):
 			return refusal.New(refusal.CodeInvalid, "a reply needs either a JSON document or a rejection")
 		}
 	}

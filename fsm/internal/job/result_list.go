@@ -158,7 +158,7 @@ func (a *readAhead) load(ref, end record.TaskRef) {
 	var buf []byte
 	a.Scan(record.KeyResult(ref), record.KeyResult(end), func(k, v []byte) bool {
 		shard := record.ParseTaskPart(k).Shard
-		if len(a.loaded) == maxReadAhead || len(buf)+len(v) > maxReadAheadBytes && len(a.loaded) > 0 {
+		if len(a.loaded) == maxReadAhead || (len(buf)+len(v) > maxReadAheadBytes && len(a.loaded) > 0) {
 			a.loadedUntil = shard
 			return false
 		}

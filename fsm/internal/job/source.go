@@ -122,7 +122,7 @@ func (src Source) WriteTaskInput(w io.Writer, ref record.TaskRef, tk *Task) erro
 	}
 	n := dag.NodeOf(ref.Shard)
 	gr := src.group(ref.Step)
-	if s.Kind == dag.StepMap || n.Level == 1 && gr.Limit > 0 {
+	if s.Kind == dag.StepMap || (n.Level == 1 && gr.Limit > 0) {
 		l, err := src.InputList(ref.Step)
 		if err != nil {
 			return err

@@ -21,7 +21,7 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		if (h.Hold != nil || h.Unexpected) && j.State.Ended() {
 			c.Bad("function %s has ended, and is still offered to new workers", ref)
 		}
-		if len(h.Running) > 0 && (h.Stopped && tk.State == record.TaskWaiting && tk.Seq != 0 || !h.Stopped && j.State.Ended()) {
+		if len(h.Running) > 0 && ((h.Stopped && tk.State == record.TaskWaiting && tk.Seq != 0) || (!h.Stopped && j.State.Ended())) {
 			c.Bad("function %s is %s, and its calls are stopped: %v", ref, tk.State, h.Stopped)
 		}
 		if h.Leftover > 0 && !aboutToAdvance(c, ref) {
@@ -81,7 +81,7 @@ func checkReceipts(c *kernel.Checker, ref record.TaskRef, h *job.Journal) {
 
 // checkRunning checks that the child job of a running call will still report its end.
 func checkRunning(c *kernel.Checker, ref record.TaskRef, e *job.Entry) {
-	if child := job.ReadJob(c.M.Stored(), e.Child); child == nil || child.State.Ended() && !job.Unsettled(c.M.Stored(), child.ID) {
+	if child := job.ReadJob(c.M.Stored(), e.Child); child == nil || (child.State.Ended() && !job.Unsettled(c.M.Stored(), child.ID)) {
 		c.Bad("function %s still waits for its child job %s, which has ended", ref, e.Child)
 	}
 }
@@ -120,7 +120,7 @@ func aboutToAdvance(c *kernel.Checker, ref record.TaskRef) (yes bool) {
 func CheckOffers(c *kernel.Checker) {
 	for k := range c.M.Stored().ScanTag(record.TagOffer) {
 		list, _, ref := job.ParseOffer(k)
-		if h := job.ReadJournal(c.M.Stored(), ref); list == job.OfferHeld && h.Hold == nil || list == job.OfferUnexpected && !h.Unexpected {
+		if h := job.ReadJournal(c.M.Stored(), ref); (list == job.OfferHeld && h.Hold == nil) || (list == job.OfferUnexpected && !h.Unexpected) {
 			c.Bad("function %s is in the list %c, and its header says %+v", ref, list, *h)
 		}
 	}

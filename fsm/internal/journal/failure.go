@@ -22,7 +22,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	inStep := noteBegun(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
 	waits := (c.Snooze || c.RateLimitedMs > 0) && !holds && t.Since(meta.VersionHolds)
-	if c.Step == nil && !holds && !waits || !t.Since(meta.VersionFunctions) {
+	if (c.Step == nil && !holds && !waits) || !t.Since(meta.VersionFunctions) {
 		return worker.FailTask(t, c)
 	}
 	ref, fence, s, l, _ := worker.FindReported(t, c.Session, c.Fence, c.Task)

@@ -53,7 +53,7 @@ func FailOrWait(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		wait.SinceMS = before.SinceMS
 	}
 	waited := t.Now - wait.SinceMS
-	if timeoutMS > 0 && waited >= timeoutMS || a.awaitedBy(inbox) {
+	if (timeoutMS > 0 && waited >= timeoutMS) || a.awaitedBy(inbox) {
 		failure := proto.CloneOf(c)
 		failure.Snooze = false
 		failure.RetryAfterMs = 0
@@ -112,7 +112,7 @@ func (f function) awaitedJobs(j *job.Job) (all []record.JobID) {
 		if other.task().State != record.TaskWaiting {
 			return
 		}
-		if isAncestor && (h.LacksRoom() || len(other.awaitedCalls(h)) > 0 && job.WaitOf(f.t, other.ref).Signal == "") {
+		if isAncestor && (h.LacksRoom() || (len(other.awaitedCalls(h)) > 0 && job.WaitOf(f.t, other.ref).Signal == "")) {
 			all = append(all, f.j.ID)
 		}
 		for _, n := range h.Awaited[:min(len(h.Awaited), maxCycleJobs)] {

@@ -27,7 +27,7 @@ func (f function) admitCalls(h *job.Journal, calls []call) (queued bool) {
 	started := uint64(len(h.Running) - len(h.Queued) - len(calls))
 	queued = len(h.Queued) > 0
 	for _, c := range calls {
-		queued = queued || f.t.Since(meta.VersionAccounts) && !children.MayStart(f.t, f.j, started)
+		queued = queued || (f.t.Since(meta.VersionAccounts) && !children.MayStart(f.t, f.j, started))
 		if queued {
 			f.enqueue(c)
 		} else {

@@ -191,7 +191,7 @@ func (f function) uncompensated(h *job.Journal) (keep uint64) {
 func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 	e := f.entry(n)
 	f.withdrawAfterCut(h, n, e)
-	if e.Kind != job.EntryCall || e.HandledBy != 0 && e.HandledBy <= h.Count {
+	if e.Kind != job.EntryCall || (e.HandledBy != 0 && e.HandledBy <= h.Count) {
 		return
 	}
 	e.HandledBy = 0

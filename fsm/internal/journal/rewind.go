@@ -85,7 +85,7 @@ func (f function) rewindUnfinished(h *job.Journal, cut manage.Cut) {
 	for n := uint64(1); n <= h.Count; n++ {
 		e := f.entry(n)
 		f.withdrawAfterCut(h, n, e)
-		if e.HandledBy > h.Count || cut.Resumes && n == h.Count {
+		if e.HandledBy > h.Count || (cut.Resumes && n == h.Count) {
 			f.reopenIfUnhandled(h, n)
 			reopened = append(reopened, n)
 		}

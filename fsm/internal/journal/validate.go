@@ -60,7 +60,7 @@ func (f function) check(h *job.Journal, c *fsmpb.WriteJournal) (*checkedWrite, *
 		w.compensate = c.Compensate
 	}
 	last := h.Count + uint64(len(w.entries))
-	if !awaitsRoom(c.Await) && !inRange(c.Await, last) || !inRange(c.Cancel, last) {
+	if (!awaitsRoom(c.Await) && !inRange(c.Await, last)) || !inRange(c.Cancel, last) {
 		return nil, invalid("the write refers to an entry that does not exist")
 	}
 	var r *refusal.Refusal

@@ -125,7 +125,7 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 				sp.Step.Name, j.ID)
 		}
 		recorded := sp.Step.Function() && job.ReadJournal(t, j.Ref(i)).Count > 0 // a retry keeps the journal
-		if sp.Step.Compensable() && (begun || recorded || began && sp.Plain()) {
+		if sp.Step.Compensable() && (begun || recorded || (began && sp.Plain())) {
 			return refusal.New(refusal.CodeConflict,
 				"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
 				sp.Step.Name, j.ID)
@@ -240,7 +240,7 @@ func updateDerivedFromInput(t *txn.Tx, j *job.Job, step string) {
 	deadlines := lease.QueueDeadlines(t, j)
 	for n := range j.Steps {
 		i, tk, sp := uint32(n), &j.Steps[n].Task, &j.Plan.Steps[n]
-		changed := sp.Step.Name == step || step == "" && readsInput(t, j, i) && t.Get(job.KeyInputOverride(j.ID, i)) == nil
+		changed := sp.Step.Name == step || (step == "" && readsInput(t, j, i) && t.Get(job.KeyInputOverride(j.ID, i)) == nil)
 		if !changed || sp.Step.Kind != dag.StepTask || tk.State.Ended() {
 			continue
 		}

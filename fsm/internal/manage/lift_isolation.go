@@ -36,7 +36,7 @@ func liftIsolation(t *txn.Tx, j *job.Job) (pending uint32) {
 	for i := range uint32(len(j.Steps)) {
 		if j.Plan.Steps[i].Plain() {
 			lift(j.Ref(i), &j.Steps[i].Task)
-		} else if g := t.Group(j, i); g != nil && g.Crash > 0 && (g.Live > g.Held || running && g.Live > 0) {
+		} else if g := t.Group(j, i); g != nil && g.Crash > 0 && (g.Live > g.Held || (running && g.Live > 0)) {
 			t.Spend(int(g.Dead+g.Left) / lease.DeadTasksPerCost)
 			t.EachLive(j.ID, i, lift)
 		}

@@ -66,7 +66,7 @@ func markAbandonedChildren(t *txn.Tx, p *job.Job) {
 	if !mayHaveChildren || !t.Since(meta.VersionKeepUnsettled) {
 		return
 	}
-	done := p.State == record.JobSuccess || t.Since(meta.VersionForks) && ReplacedAbove(t, p) != nil
+	done := p.State == record.JobSuccess || (t.Since(meta.VersionForks) && ReplacedAbove(t, p) != nil)
 	prefix := keyFailedChildren(p.ID)
 	t.Scan(prefix, func(key, _ []byte) bool {
 		t.Spend(txn.KeyCost)

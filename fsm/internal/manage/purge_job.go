@@ -82,7 +82,7 @@ func Purge(t *txn.Tx, j *job.Job) {
 func FirePurge(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	switch {
-	case j == nil || t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now):
+	case j == nil || (t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now)):
 	case StillNeeded(t, j):
 		t.SpendJob(j)
 		j.PurgeMS, j.Dirty = RecheckAt(t, j), true

@@ -22,7 +22,7 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 		if r := refuseUnneeded(a, j, child, p); r != nil {
 			return r
 		}
-		if !p.State.Ended() || !p.Plan.Graph.Compensable() && !p.Plan.Graph.Races() {
+		if !p.State.Ended() || (!p.Plan.Graph.Compensable() && !p.Plan.Graph.Races()) {
 			continue
 		}
 		if job.AwaitsCompensation(a, p.ID) {
@@ -37,7 +37,7 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 		case actions[i] == dag.RerunOmit:
 			return refusal.New(refusal.CodeConflict,
 				"job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, p.Plan.Steps[i].Step.Name, p.ID)
-		case a.Since(meta.VersionFamilyRetry) && (p.Plan.Steps[i].Step.Function() && isSaga(j) || compensatedBeside(a, p, child, history, actions)):
+		case a.Since(meta.VersionFamilyRetry) && ((p.Plan.Steps[i].Step.Function() && isSaga(j)) || compensatedBeside(a, p, child, history, actions)):
 			rolledBack = p // compensatedBeside does not see the other calls of a function
 		}
 	}

@@ -35,7 +35,7 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 		}
 		a.Count += lifted
 		return a
-	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
+	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || (c.NotBeforeMs > 0 && c.StartInMs > 0):
 		return txn.Reject(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}
 	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // a wall time

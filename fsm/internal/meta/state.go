@@ -175,7 +175,7 @@ func (s *State) Filter(f *fsmpb.DeadFilter) *fsmpb.DeadFilter {
 
 // Earliest returns the earlier of two times, ignoring one that is 0 (unset).
 func Earliest(a, b int64) int64 {
-	if a == 0 || b != 0 && b < a {
+	if a == 0 || (b != 0 && b < a) {
 		return b
 	}
 	return a

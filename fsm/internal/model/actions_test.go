@@ -30,7 +30,7 @@ func (g *generator) play(d *driver) {
 	for n := 6 + g.IntN(24); ; n-- {
 		g.script.Actions = append(g.script.Actions, entry...)
 		d.perform(entry)
-		if n == 0 || !slices.ContainsFunc(d.jobs, func(j *trackedJob) bool { return j.state != "SUCCESS" && !j.purged }) && g.IntN(3) > 0 {
+		if n == 0 || (!slices.ContainsFunc(d.jobs, func(j *trackedJob) bool { return j.state != "SUCCESS" && !j.purged }) && g.IntN(3) > 0) {
 			return
 		}
 		entry = []action{g.action(d)}
@@ -119,7 +119,7 @@ func (g *generator) command(d *driver, j *trackedJob) action {
 		a.Job, a.Name = "", pick(g, "default", "other")
 	case "signal", "publish", "answer", "submit-signal":
 		a.Name = g.signalName(j.workflow)
-		if a.Name == "" || a.Verb == "submit-signal" && d.script.Actions[0].Verb != a.Verb {
+		if a.Name == "" || (a.Verb == "submit-signal" && d.script.Actions[0].Verb != a.Verb) {
 			return action{}
 		}
 		withValue()

@@ -22,7 +22,7 @@ func (w *world) apply(c *Command) {
 	case "ok", "fail", "die", "timeout", "discard", "snooze", "release", "lost", "silent", "save", "append", "note":
 		l := w.leases[c.Lease]
 		live := l.live()
-		accepted(live, live || c.Verb != "ok" && c.Verb != "save" && c.Verb != "append")
+		accepted(live, live || (c.Verb != "ok" && c.Verb != "save" && c.Verb != "append"))
 		switch c.Verb {
 		case "note":
 		case "save", "append":
@@ -110,7 +110,7 @@ func (w *world) apply(c *Command) {
 	case "hold":
 		// A retried job skips a step at once if it is certain not to run, so a pause before it may
 		// be rejected.
-		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
+		mayRun := s != nil && (!j.retried || (s.When == nil && j.allPossible(s.reads())))
 		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome,
 			!j.ended()) && !slices.Contains(j.pauseBefore, c.Step) {
 			if s.state == active && w.choose(j, 2) == 0 == !s.began { // the step is queued, and may count as not yet begun
@@ -152,7 +152,7 @@ func (w *world) apply(c *Command) {
 			s.tolerate = new(int(c.N))
 		}
 	case "signal", "answer":
-		if accepted(j.listens(c.Name) && c.Verb == "signal", !j.ended() && waitsFor(j.graph, c.Name) || c.Key != "") {
+		if accepted(j.listens(c.Name) && c.Verb == "signal", (!j.ended() && waitsFor(j.graph, c.Name)) || c.Key != "") {
 			w.send(j, c)
 		}
 	default:
@@ -241,14 +241,14 @@ func (w *world) changeInput(j *job, only *step, input any) {
 		if s.Undo != nil && s.Kind == dag.StepTask && s.owed() != nil && !equal(s.inputOf(s.tasks[0]), s.tasks[0].input) {
 			differ("the input of %s %s is changed, but its compensation needs it", j.name, s.Name)
 		}
-		changed := s == only || only == nil && s.ownInput == nil && slices.ContainsFunc(s.reads(), readsJobInput)
+		changed := s == only || (only == nil && s.ownInput == nil && slices.ContainsFunc(s.reads(), readsJobInput))
 		if changed && s.Kind == dag.StepTask && len(s.tasks) > 0 {
 			s.tasks[0].saved = false // a checkpoint belongs to the old input
 		}
 		if s.Until != nil && s.state == delayed {
 			s.state, s.dueAt = blocked, 0
 		}
-		if !s.hasItems() && s.Kind != dag.StepFold || s.streamsFrom() != nil || s.tasks == nil || s.done() || s.undoes != nil {
+		if (!s.hasItems() && s.Kind != dag.StepFold) || s.streamsFrom() != nil || s.tasks == nil || s.done() || s.undoes != nil {
 			continue
 		}
 		if list, _ := j.eval(s.Input).([]any); !slices.EqualFunc(list, s.items, equal) {

@@ -13,7 +13,7 @@ const compensateChildren dag.StepKind = "compensate children"
 func (w *world) compensable(g *dag.Graph) bool {
 	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool {
 		return s.Undo != nil || s.Finally ||
-			!s.Options.Detached && (s.Kind == dag.StepExpand || s.Graph != nil && w.compensable(w.graph(s.Graph)))
+			(!s.Options.Detached && (s.Kind == dag.StepExpand || (s.Graph != nil && w.compensable(w.graph(s.Graph)))))
 	})
 }
 
@@ -25,9 +25,9 @@ func (s *step) owed() (tasks []*task) {
 	}
 	for _, t := range s.tasks {
 		c := t.child
-		if s.Undo != nil && (t.state == ok || t.unknown) ||
-			c != nil && c.compensable &&
-				(s.Kind == dag.StepJobs || c.state == "SUCCESS" || !c.ended() || c.compensating() || c.stuck()) {
+		if (s.Undo != nil && (t.state == ok || t.unknown)) ||
+			(c != nil && c.compensable &&
+				(s.Kind == dag.StepJobs || c.state == "SUCCESS" || !c.ended() || c.compensating() || c.stuck())) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -43,7 +43,7 @@ func (s *step) deferred() bool {
 	return s.Finally && !s.done() && s.count(dead)+s.count(discarded) == 0 && j.state != "SUCCESS" &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.inherited }) &&
 		(j.state == "FAILURE" || slices.ContainsFunc(j.steps, func(d *step) bool {
-			return d.began || d.state == succeeded && !d.inherited || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0
+			return d.began || (d.state == succeeded && !d.inherited) || (d.tasks != nil && d.Kind != dag.StepTask) || d.waitingSince > 0
 		})) &&
 		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
 		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()
@@ -55,7 +55,7 @@ func (j *job) toCompensate() (steps []*step) {
 		return nil
 	}
 	for _, s := range slices.Backward(j.steps) {
-		if (j.unwind || s.lostTo != nil && !s.examined) && s.owed() != nil {
+		if (j.unwind || (s.lostTo != nil && !s.examined)) && s.owed() != nil {
 			steps = append(steps, s)
 		}
 	}
@@ -72,7 +72,7 @@ func (j *job) stuck() bool {
 }
 
 func (j *job) compensating() bool {
-	return j.compensation != nil && !j.compensation.ended() || !j.stuck() && j.toCompensate() != nil
+	return (j.compensation != nil && !j.compensation.ended()) || (!j.stuck() && j.toCompensate() != nil)
 }
 
 // workerHolds reports whether a worker still runs a revoked attempt of a job or of its child jobs.
@@ -81,14 +81,14 @@ func (w *world) workerHolds(j *job) bool {
 }
 
 func (j *job) partOf(other *job) bool {
-	return j == other || j.parent != nil && !j.parent.Options.Detached && j.parent.job.partOf(other)
+	return j == other || (j.parent != nil && !j.parent.Options.Detached && j.parent.job.partOf(other))
 }
 
 // compensate notes what a compensation job has finished, and starts the next one.
 func (w *world) compensate(j *job) {
 	if c := j.compensation; c != nil {
 		if c.state != "SUCCESS" {
-			j.wasStuck = j.wasStuck || j.ended() && j.stuck()
+			j.wasStuck = j.wasStuck || (j.ended() && j.stuck())
 			return
 		}
 		for _, s := range c.steps {

@@ -154,7 +154,7 @@ func parse(doc []byte) (v any) {
 // job between two runs, where a start command moves its next run.
 func ambiguousInEntry(a action) bool {
 	operator := a.Step == "" || a.Verb == "hold" || strings.HasPrefix(a.Verb, "set-") || a.Verb == "change-step"
-	return a.Verb == "start" || operator && strings.HasSuffix(a.Job, "!")
+	return a.Verb == "start" || (operator && strings.HasSuffix(a.Job, "!"))
 }
 
 // perform applies actions in one log entry, and then entries without commands until the node is
@@ -194,7 +194,7 @@ func (d *driver) perform(actions []action) {
 	for ticks, waited := 0, false; ; ticks++ {
 		d.observe(round, r)
 		soon := r.NextDueMS != 0 && r.NextDueMS <= d.now+300
-		if r.More || soon && r.NextDueMS <= d.now+1 {
+		if r.More || (soon && r.NextDueMS <= d.now+1) {
 			d.now, waited = d.now+1, false
 		} else if soon && (!waited || len(r.Touched) > 0) {
 			d.now, waited = d.now+300, true

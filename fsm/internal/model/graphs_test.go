@@ -76,7 +76,7 @@ func (g *generator) workflow(depth int) *dag.Graph {
 func (g *generator) kind(depth int) dag.StepKind {
 	kind := pick(g, dag.StepTask, dag.StepTask, dag.StepTask, dag.StepTask, dag.StepMap, dag.StepMap, dag.StepFold,
 		dag.StepSignal, dag.StepJob, dag.StepJob, dag.StepJobs, dag.StepExpand)
-	if !g.uses(string(kind)) || hasChildren(&dag.Step{Kind: kind}) && (depth == 2 || len(g.script.Workflows) > 3) {
+	if !g.uses(string(kind)) || (hasChildren(&dag.Step{Kind: kind}) && (depth == 2 || len(g.script.Workflows) > 3)) {
 		return dag.StepTask
 	}
 	return kind

@@ -190,8 +190,8 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 				second := s.Options.CopySlow && !s.Options.AtMostOnce && len(t.leases) == 1 && !t.saved
 				// The limit does not hold back items that had begun before it was lowered, nor the
 				// nodes of a fold that wait for other tasks.
-				unlimited := s.maxParallel != 0 && t.key != "" || s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1)
-				if t.shard == g.Shard && (second || t.state == ready && (s.count(running)-s.merging() < s.parallel() || unlimited)) {
+				unlimited := (s.maxParallel != 0 && t.key != "") || (s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1))
+				if t.shard == g.Shard && (second || (t.state == ready && (s.count(running)-s.merging() < s.parallel() || unlimited))) {
 					return s, t
 				}
 			}

@@ -294,7 +294,7 @@ func (w *world) advanceJob(j *job) {
 	if j.compensates != nil && !j.begun {
 		held := w.workerHolds(j.compensates)
 		j.polls = j.polls || held
-		if held || j.polls && !w.soon(j, &j.polls, true) {
+		if held || (j.polls && !w.soon(j, &j.polls, true)) {
 			return
 		}
 		j.polls = false
@@ -318,8 +318,8 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	again := j.graph.Again
-	j.endPostponed = j.endPostponed || j.paused && w.choose(j, 2) == 1 // the pause may have held up a race loser
-	if j.paused && (again != nil || j.endPostponed && w.staysPaused(j)) || j.endPostponed && !w.soon(j, &j.endPostponed, true) {
+	j.endPostponed = j.endPostponed || (j.paused && w.choose(j, 2) == 1) // the pause may have held up a race loser
+	if (j.paused && (again != nil || (j.endPostponed && w.staysPaused(j)))) || (j.endPostponed && !w.soon(j, &j.endPostponed, true)) {
 		return
 	}
 	consumed := false
@@ -376,7 +376,7 @@ func (w *world) advanceSteps(j *job) {
 func (w *world) yields(s *step) bool {
 	j := s.job
 	held := len(j.pauseBefore) > 0 && (s.hasChildren() || slices.Contains(j.pauseBefore, s.Name))
-	if j.lastPass || !held && !(s.hasItems() && j.hasQuorumRace()) {
+	if j.lastPass || (!held && !(s.hasItems() && j.hasQuorumRace())) {
 		return false
 	}
 	s.yielded = s.yielded || w.choose(j, 2) == 1
@@ -420,7 +420,7 @@ func (w *world) end(j *job, state string) {
 // stop cancels what a step has under way.
 func (w *world) stop(s *step) {
 	for _, t := range s.tasks {
-		if (t.state == running || t.state == ready && s.state == active) && t.child != nil && !s.Options.Detached && s.undoes == nil {
+		if (t.state == running || (t.state == ready && s.state == active)) && t.child != nil && !s.Options.Detached && s.undoes == nil {
 			w.end(t.child, "CANCELED")
 		}
 		// After a retry, a task that has run can be blocked. The job's end cancels it, but a race skips it.

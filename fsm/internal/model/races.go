@@ -46,7 +46,7 @@ func (j *job) possible(e dag.Expr) bool {
 		if s.Kind == dag.StepSome && !s.done() {
 			return s.canWin(j.possible)
 		}
-		return s.state == succeeded || !s.done() && j.allPossible(s.reads())
+		return s.state == succeeded || (!s.done() && j.allPossible(s.reads()))
 	case dag.OpFirst:
 		return slices.ContainsFunc(e.Any, j.possible)
 	}
@@ -127,7 +127,7 @@ func (j *job) mayLack(e dag.Expr) bool {
 	switch e.Op {
 	case dag.OpStep:
 		s := j.step(e.Step)
-		return j.lacks(e) || s.state == blocked && (len(s.When) > 0 || slices.ContainsFunc(s.reads(), j.mayLack))
+		return j.lacks(e) || (s.state == blocked && (len(s.When) > 0 || slices.ContainsFunc(s.reads(), j.mayLack)))
 	case dag.OpFirst:
 		return !slices.ContainsFunc(e.Any, func(x dag.Expr) bool { return !j.mayLack(x) })
 	}
@@ -143,7 +143,7 @@ func (w *world) dropInRace(s *step) bool {
 	spared := func(possible func(dag.Expr) bool) bool {
 		return slices.ContainsFunc(s.races, func(race *step) bool { return race.done() || race.canWin(possible) })
 	}
-	if spared(j.possible) || spared(j.notLacking) && w.choose(j, 2) == 1 {
+	if spared(j.possible) || (spared(j.notLacking) && w.choose(j, 2) == 1) {
 		return true
 	}
 	s.state, s.failed = before, false
@@ -158,7 +158,7 @@ func (w *world) advanceRace(s *step) {
 			there = append(there, i)
 		}
 	}
-	if len(there) < s.need() && s.canWin(j.notLacking) || !allDone(j.refs(subjects(s.When)...)) {
+	if (len(there) < s.need() && s.canWin(j.notLacking)) || !allDone(j.refs(subjects(s.When)...)) {
 		return
 	}
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
@@ -168,7 +168,7 @@ func (w *world) advanceRace(s *step) {
 		return
 	}
 	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
-	if j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
+	if (j.lacks(s.Input) && failure) || (!j.lacks(s.Input) && chosen && len(there) < s.need()) {
 		w.fail(s)
 		if s.done() {
 			w.cancelLosers(s, nil)

@@ -21,10 +21,10 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 		kept = map[*step]bool{}
 		again = false
 		for _, s := range j.steps {
-			stale[s] = slices.Contains(from, s) || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
-				return stale[d] || d.state == succeeded && d.compensated && !out[d]
-			})
-			kept[s] = !stale[s] && (out[s] || s.inherited || s.state == succeeded && !s.compensated)
+			stale[s] = slices.Contains(from, s) || (!s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
+				return stale[d] || (d.state == succeeded && d.compensated && !out[d])
+			}))
+			kept[s] = !stale[s] && (out[s] || s.inherited || (s.state == succeeded && !s.compensated))
 		}
 		for _, s := range j.steps {
 			if out[s] && !kept[s.lostTo] {
@@ -43,13 +43,13 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 			}
 			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] &&
 				(!d.compensated || d.hasChildren()) &&
-				(d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
+				(d.state == succeeded || ((d.began || d.tasks != nil) && d.Kind != dag.StepTask))
 		}
 		var passed func(s *step) bool
 		passed = func(s *step) bool {
 			return slices.ContainsFunc(j.dependents(s), func(d *step) bool {
-				return wentOn(d) || d.state > succeeded && !stale[d] &&
-					(d.Kind != dag.StepSome || slices.Contains(s.races, d)) && passed(d)
+				return wentOn(d) || (d.state > succeeded && !stale[d] &&
+					(d.Kind != dag.StepSome || slices.Contains(s.races, d)) && passed(d))
 			})
 		}
 		if s.state == dropped && !stale[s] && passed(s) {
@@ -58,7 +58,7 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 	}
 	others := slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) })
 	for _, s := range j.steps {
-		if s.Finally && !s.inherited && (s.unwound || others && s.state == succeeded) {
+		if s.Finally && !s.inherited && (s.unwound || (others && s.state == succeeded)) {
 			kept[s] = false
 		}
 	}
@@ -87,12 +87,12 @@ func (w *world) retry(j *job) {
 		s.afterMap, s.yielded = s.afterMap && s.tasks != nil, false
 		m := s.streamsFrom()
 		switch {
-		case stale[s] || s.Finally && (s.unwound || s.state == succeeded):
+		case stale[s] || (s.Finally && (s.unwound || s.state == succeeded)):
 			if s.signal != nil {
 				s.signal.taken = false
 			}
 			s.run, clean[s] = run{}, true
-		case s.compensated && !s.hasChildren() || clean[m]:
+		case (s.compensated && !s.hasChildren()) || clean[m]:
 			s.run, clean[s] = run{dueAt: s.dueAt}, true
 		}
 		if m != nil && s.tasks != nil && s.state > succeeded { // a race has dropped this fold
@@ -105,8 +105,8 @@ func (w *world) retry(j *job) {
 			s.dueAt = 0 // the date is read again
 		}
 		for _, t := range s.tasks {
-			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) ||
-				t.state == discarded && s.Kind != dag.StepMap || t.reopen && t.state == ok {
+			if (t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold)) ||
+				(t.state == discarded && s.Kind != dag.StepMap) || (t.reopen && t.state == ok) {
 				t.state, t.fatal = ready, false
 			}
 			if t.state == ready && t.child == nil {
@@ -186,7 +186,7 @@ func (w *world) fork(old *job, c *Command) {
 			s.state, s.inherited = dropped, true // a loser that was left running
 		case stale[o]:
 		case kept[o]:
-			if o.owed() != nil && (!old.ended() || old.unwind && (old.compensating() || old.stuck())) && o.lostTo == nil {
+			if o.owed() != nil && (!old.ended() || (old.unwind && (old.compensating() || old.stuck()))) && o.lostTo == nil {
 				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
 			}
 			s.state = o.state
@@ -209,7 +209,7 @@ func (w *world) fork(old *job, c *Command) {
 			len(next) > 0 && !slices.ContainsFunc(next, remains) &&
 			!slices.Contains(j.refs(j.graph.Output), s) &&
 			!slices.ContainsFunc(s.needs, func(d *step) bool {
-				return stale[old.step(d.Name)] || remains(d) && old.step(d.Name).state != skipped
+				return stale[old.step(d.Name)] || (remains(d) && old.step(d.Name).state != skipped)
 			}) {
 			s.state, s.inherited = dropped, true
 		}

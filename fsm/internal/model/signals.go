@@ -33,15 +33,15 @@ func (w *world) send(j *job, c *Command) {
 // longest for it.
 func (w *world) deliverSignal(j *job) bool {
 	for _, sent := range w.signals {
-		if sent.taken || sent.job != nil && sent.job != j {
+		if sent.taken || (sent.job != nil && sent.job != j) {
 			continue
 		}
 		var waiters []*step
 		for _, other := range w.jobs {
 			for _, s := range other.steps {
 				if !other.ended() && s.Kind == dag.StepSignal && s.state == active && s.Task == sent.name && !s.closed() &&
-					(sent.job == other || sent.job == nil && s.Options.Subject != "" &&
-						other.eval(dag.Expr{Op: dag.OpPick, Of: &s.Input, At: s.Options.Subject}) == sent.subject) {
+					(sent.job == other || (sent.job == nil && s.Options.Subject != "" &&
+						other.eval(dag.Expr{Op: dag.OpPick, Of: &s.Input, At: s.Options.Subject}) == sent.subject)) {
 					waiters = append(waiters, s)
 				}
 			}
@@ -91,14 +91,14 @@ func waitsFor(g *dag.Graph, name string) bool {
 // listens reports whether a step of the job can still take a signal.
 func (j *job) listens(name string) bool {
 	return !j.ended() && slices.ContainsFunc(j.steps, func(s *step) bool {
-		return s.Kind == dag.StepSignal && s.Task == name && (j.graph.Again != nil || !s.done() && !s.closed())
+		return s.Kind == dag.StepSignal && s.Task == name && (j.graph.Again != nil || (!s.done() && !s.closed()))
 	})
 }
 
 // holder is the job that has the history's unique key.
 func (w *world) holder() *job {
 	for _, j := range w.jobs {
-		if j.entity != nil && !j.purged && (!j.ended() || j.state != "SUCCESS" && j.compensating() && !j.wasStuck || w.hasRetried(j)) {
+		if j.entity != nil && !j.purged && (!j.ended() || (j.state != "SUCCESS" && j.compensating() && !j.wasStuck) || w.hasRetried(j)) {
 			return j
 		}
 	}

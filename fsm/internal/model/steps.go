@@ -27,8 +27,8 @@ func (w *world) advanceStep(s *step) {
 		if m := s.streamsFrom(); m != nil && m.state == active {
 			needs = nil
 		}
-		if !allDone(needs) || s.Finally &&
-			(j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() })) {
+		if !allDone(needs) || (s.Finally &&
+			(j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() }))) {
 			return
 		}
 		if slices.ContainsFunc(s.reads(), j.lacks) || !s.decide() {
@@ -226,7 +226,7 @@ func (w *world) advanceFold(s *step) {
 	for _, t := range s.tasks {
 		leaf := m != nil && t.shard>>48 == 1
 		missing := func(p *task) bool {
-			return p.state < ok || p.state == discarded && !leaf || p.state == dead && (!leaf || p.fatal || m.Options.RunAll)
+			return p.state < ok || (p.state == discarded && !leaf) || (p.state == dead && (!leaf || p.fatal || m.Options.RunAll))
 		}
 		if t.state == waiting && !slices.ContainsFunc(t.parts, missing) {
 			t.state = ready
@@ -265,7 +265,7 @@ func (w *world) collect(s *step) {
 	case s.count(ok) < need && !o.Settled && s.count(dead) > mayDie && (over || !o.RunAll):
 		w.fail(s)
 	case s.count(ok) < need && !over:
-	case s.hasChildren() && (s.job.paused && s.undoes == nil || s.unsettled() > 0):
+	case s.hasChildren() && ((s.job.paused && s.undoes == nil) || s.unsettled() > 0):
 	case s.Kind == dag.StepJobs && n > 0 && !w.soon(s.job, &s.tasks, true):
 	case s.hasItems() || s.undoes != nil:
 		w.finish(s, succeeded, results(s.tasks, o.Settled))
@@ -452,7 +452,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		t.attempts++
 		t.state, t.dueAt = backoff, w.now+cmp.Or(c.N, min(delay, cmp.Or(policy.CapMS, delay)))
 		if permanent || t.attempts >= cmp.Or(policy.MaxAttempts, 25) ||
-			policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {
+			(policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS) {
 			s.die(t)
 		}
 	}

@@ -99,7 +99,7 @@ func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 // advanceAction advances r to its next step in the order above. It returns false if there is none.
 func advanceAction(r *txn.RecoveryAction, f *txn.Failure) bool {
 	if r.Exhausted {
-		if r.Pause || r.Phase != txn.PhaseGrant && r.Phase != txn.PhaseChoose {
+		if r.Pause || (r.Phase != txn.PhaseGrant && r.Phase != txn.PhaseChoose) {
 			return false
 		}
 		r.Skip, r.Pause = false, true

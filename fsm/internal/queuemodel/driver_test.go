@@ -204,7 +204,7 @@ func (d *driver) flush() error {
 		if j != nil {
 			want = j.State
 		}
-		if got != want || j != nil && d.model.MayStart(j) {
+		if got != want || (j != nil && d.model.MayStart(j)) {
 			return fmt.Errorf("job %s is %q and does not start, want %q", name, got, want)
 		}
 	}

@@ -31,7 +31,7 @@ func (f *Family) End(o Outcome) {
 
 // Cancel cancels the child, or the parent and with it the child. An ended job ignores that.
 func (f *Family) Cancel(child bool) {
-	if child && f.Child == Unfinished || !child && f.Parent == Unfinished {
+	if (child && f.Child == Unfinished) || (!child && f.Parent == Unfinished) {
 		f.Stopping = f.Stopping || f.Leased
 		f.End(Failed)
 	}
@@ -54,7 +54,7 @@ func (m *Families) Scheduled() bool {
 // busy reports whether a family other than f stands in the way of one that wants to run.
 func (m *Families) busy(f *Family) bool {
 	return m.Policy != "allow" && slices.ContainsFunc(m.All, func(o *Family) bool {
-		return o != f && (o.atWork() || o.Stopping && m.Policy != "existing")
+		return o != f && (o.atWork() || (o.Stopping && m.Policy != "existing"))
 	})
 }
 
@@ -78,7 +78,7 @@ func (m *Families) Add(atMS int64) {
 
 // Retry retries the parent or the child of a family, and reports whether that is accepted.
 func (m *Families) Retry(f *Family, child bool) bool {
-	if child && f.Child != Failed || !child && f.Parent != Failed || m.busy(f) || m.waiting != nil && !m.Scheduled() {
+	if (child && f.Child != Failed) || (!child && f.Parent != Failed) || m.busy(f) || (m.waiting != nil && !m.Scheduled()) {
 		return false
 	}
 	if f.Child == Failed {

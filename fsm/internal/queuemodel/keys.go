@@ -53,15 +53,15 @@ func (c *Cluster) Submit(s Submission) Answer {
 		return c.answer(s, s.ID)
 	}
 	if k := c.idempotent[s.Key]; k != nil {
-		if j := c.Jobs[k.job]; k.input != s.Input || j != nil && j.created > k.created {
+		if j := c.Jobs[k.job]; k.input != s.Input || (j != nil && j.created > k.created) {
 			return Answer{}
 		}
 		return c.answer(s, k.job)
 	}
 	k := c.unique[s.Mode]
 	replaced := c.replaced(s, k)
-	adds := k == nil || s.Mode == Wait || replaced == nil && (s.Mode == KeepLatest || s.Mode == Replace)
-	if adds && c.atQuota() || c.Batches[s.Batch].finished() {
+	adds := k == nil || s.Mode == Wait || (replaced == nil && (s.Mode == KeepLatest || s.Mode == Replace))
+	if (adds && c.atQuota()) || c.Batches[s.Batch].finished() {
 		return Answer{}
 	}
 	if s.Mode == Debounce {
@@ -73,7 +73,7 @@ func (c *Cluster) Submit(s Submission) Answer {
 		return c.create(s, replaced)
 	}
 	now := c.Jobs[k.holder.ID]
-	if s.Mode == Reject || now != nil && now.Mode != s.Mode { // the second case: another job has reused the holder's ID
+	if s.Mode == Reject || (now != nil && now.Mode != s.Mode) { // the second case: another job has reused the holder's ID
 		return Answer{}
 	}
 	if s.Mode == Debounce {
@@ -184,7 +184,7 @@ func (c *Cluster) leaveKey(j *Job) {
 	case k.holder != j:
 	case j.Mode == Wait && c.stillRuns(j.ID):
 		k.stopping = true
-	case j.State != Success && c.stillRuns(j.ID) && (j.Mode == Replace || j.Mode == KeepLatest && k.started):
+	case j.State != Success && c.stillRuns(j.ID) && (j.Mode == Replace || (j.Mode == KeepLatest && k.started)):
 		k.stopping = true
 	default:
 		c.release(j.Mode)

@@ -65,7 +65,7 @@ func New(batches ...string) *Cluster {
 func (c *Cluster) Tick() {
 	c.now++
 	for mode, k := range c.unique { // Order-independent: keys do not affect each other.
-		if k.until != 0 && k.until <= c.now || k.stopping && !c.stillRuns(k.holder.ID) {
+		if (k.until != 0 && k.until <= c.now) || (k.stopping && !c.stillRuns(k.holder.ID)) {
 			c.rememberMerged(k)
 			c.release(mode)
 		}
@@ -75,7 +75,7 @@ func (c *Cluster) Tick() {
 // waiting reports whether a job's task is in the queue.
 func (c *Cluster) waiting(j *Job) bool {
 	k := c.unique[j.Mode]
-	return j.State == Running && j.due <= c.now && (k == nil || k.next != j && !slices.Contains(k.queue, j)) && !c.runs(j)
+	return j.State == Running && j.due <= c.now && (k == nil || (k.next != j && !slices.Contains(k.queue, j))) && !c.runs(j)
 }
 
 func (c *Cluster) runs(j *Job) bool {

@@ -29,7 +29,7 @@ func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb
 	// The stored input cannot be compared if ChangeInput or a later debounced submission may have
 	// replaced it.
 	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
-	if !same || !changed && !j.InputOf(t, j.ID).Matches(c.Input) {
+	if !same || (!changed && !j.InputOf(t, j.ID).Matches(c.Input)) {
 		return txn.Reject(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
 	}
 	return txn.Answer{Job: j.ID, Existing: true, State: j.State}, true
@@ -37,7 +37,7 @@ func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb
 
 // answerDuplicateID answers a submission that has the ID of j.
 func answerDuplicateID(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.SubmitJob) txn.Answer {
-	if j.Namespace != c.Namespace || j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c) || !wasSubmittedWith(t, j, c.Input) {
+	if j.Namespace != c.Namespace || (j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c)) || !wasSubmittedWith(t, j, c.Input) {
 		r := refusal.New(refusal.CodeConflict,
 			"job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
 		r.Job = j.ID.String()

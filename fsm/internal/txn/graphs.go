@@ -27,7 +27,7 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 		return nil
 	}
 	k := m.Names.Kinds[id]
-	if k.Types == "" || k.Types == types || k.LiveSteps == 0 && k.SessionCount() == 0 {
+	if k.Types == "" || k.Types == types || (k.LiveSteps == 0 && k.SessionCount() == 0) {
 		return nil
 	}
 	return refusal.New(refusal.CodeTypeMismatch, m.Tx.StoredText(

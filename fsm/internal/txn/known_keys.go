@@ -80,7 +80,7 @@ func (m *Env) known(key []byte) (value []byte, ok bool) {
 }
 
 func (m *Env) checkKnown(key, value []byte) {
-	if c := m.Writes.Find(key); c != nil && c.Deleted || m.Tx.isDropped(key) {
+	if c := m.Writes.Find(key); (c != nil && c.Deleted) || m.Tx.isDropped(key) {
 		return
 	}
 	if stored := m.Disk.Get(key); !bytes.Equal(stored, value) || (stored == nil) != (value == nil) {

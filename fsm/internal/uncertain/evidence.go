@@ -77,7 +77,7 @@ func (in *Inference) judge(j *job.Job, step *dag.Step, e evidence) (o Outcome, s
 	snoozed := e.task != nil && e.task.Fence != e.last.Fence
 	notRejected := snoozed || e.last.Number > 1 || e.last.Why.Interrupted() || !Rejects(e.last.Err)
 	if e.stopped(j, step) {
-		return Unknown, notRejected || e.last.Round == j.Round && !in.endedAfterFailure(j, e.last)
+		return Unknown, notRejected || (e.last.Round == j.Round && !in.endedAfterFailure(j, e.last))
 	}
 	retry := step.Options.WithDefaults().Retry.WithDefaults()
 	mayBeExhausted := e.last.Why != job.EndDiscarded && (retry.MaxAttempts == 1 || retry.DeadlineMS > 0)

@@ -105,7 +105,7 @@ func (in *Inference) ofStep(j *job.Job, step *dag.Step, i uint32) (tasks []Task)
 		return nil
 	}
 	u := job.ReadCompensation(in.disk, j.ID)
-	coversInterrupted := compensated || u != nil && u.State == job.CompensationRunning
+	coversInterrupted := compensated || (u != nil && u.State == job.CompensationRunning)
 	generation := j.TimesUndone(in.disk, i, step)
 	var interrupted uint64
 	for _, e := range all {

@@ -138,6 +138,6 @@ func describeLate(r job.Reader, j *job.Job, step *dag.Step, n note) (Task, bool)
 		return task, true
 	}
 	// A job that succeeds may well ignore a failed step, and claims no compensation.
-	rollsBack := j.Steps[n.ref.Step].Compensated() || j.State.Ended() && j.State != record.JobSuccess
+	rollsBack := j.Steps[n.ref.Step].Compensated() || (j.State.Ended() && j.State != record.JobSuccess)
 	return task, rollsBack && (n.outcome == Missed || !overtaken(r, j, n))
 }

@@ -158,7 +158,7 @@ func registeredAhead(t *txn.Tx, function record.TaskRef, n uint64) bool {
 		if before.Kind == job.EntryCompensation {
 			return before.Undoes == 0
 		}
-		mayHaveEffect := before.Kind == job.EntryCall || before.Kind == job.EntryStep && before.Name != "now"
+		mayHaveEffect := before.Kind == job.EntryCall || (before.Kind == job.EntryStep && before.Name != "now")
 		if mayHaveEffect || !t.Since(meta.VersionLateCompensations) {
 			return false
 		}
@@ -205,7 +205,7 @@ func Compensated(t *txn.Tx, j *job.Job, step uint32) {
 	t.Scan(keyStep(t, j, step), func(key, value []byte) bool {
 		t.Spend(txn.KeyCost)
 		n := decodeNote(j.ID, key, value)
-		if covered(j.Plan.Steps[step].Step, n.outcome) || n.outcome == Unregistered && overtaken(t, j, n) {
+		if covered(j.Plan.Steps[step].Step, n.outcome) || (n.outcome == Unregistered && overtaken(t, j, n)) {
 			t.Del(key)
 		}
 		return true

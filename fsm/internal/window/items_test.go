@@ -39,7 +39,7 @@ func TestItems_AgreesWithAMap(t *testing.T) {
 			for at, i := range got {
 				same = same && model[i] && (at == 0 || Less(got[at-1], i))
 			}
-			if first, ok := items.Min(); !same || ok != (len(got) > 0) || ok && first != got[0] {
+			if first, ok := items.Min(); !same || ok != (len(got) > 0) || (ok && first != got[0]) {
 				t.Fatalf("seed %d, step %d: got %v, want %v", seed, step, got, model)
 			}
 		}

@@ -55,7 +55,7 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	case len(c.Data) > MaxCheckpointBytes:
 		return txn.Reject(refusal.CodeTooLarge,
 			"the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), MaxCheckpointBytes)
-	case c.Slot == 0 != (c.Name == "") || c.Name != "" && !refusal.ValidName(c.Name):
+	case c.Slot == 0 != (c.Name == "") || (c.Name != "" && !refusal.ValidName(c.Name)):
 		return txn.Reject(refusal.CodeInvalid,
 			"a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
 	}

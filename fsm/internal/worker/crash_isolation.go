@@ -58,7 +58,7 @@ func analyzeLoss(t *txn.Tx, s *dispatch.Session, fences []record.Fence) sessionL
 			v.onTrial++
 		}
 	}
-	v.hadTrial = v.onTrial > 0 || host.Running() && !groups
+	v.hadTrial = v.onTrial > 0 || (host.Running() && !groups)
 	v.isolated = v.onTrial == 1 && host.Isolating()
 	if len(fences) != 1 && v.onTrial == 0 && !groups {
 		return v
@@ -91,7 +91,7 @@ func analyzeLoss(t *txn.Tx, s *dispatch.Session, fences []record.Fence) sessionL
 	case host.Admits && !alone:
 	case v.isolated && host.Repeats() && slices.Contains(atLimit, host.First):
 		v.culprit = host.First
-	case len(atLimit) == 1 && (alone || v.isolated && s.OnTrial(atLimit[0])):
+	case len(atLimit) == 1 && (alone || (v.isolated && s.OnTrial(atLimit[0]))):
 		v.culprit = atLimit[0]
 	}
 	return v

@@ -139,7 +139,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 		uncertain.Note(t, j, ref, uncertain.Failed)
 	}
 	only := tk.Attempts+tk.Crashes == 0 && j.Plan.Steps[ref.Step].Plain()
-	noEffect := rejected && !mentionsLostResponse(a.err) || permanent && undecodedInput(a.err)
+	noEffect := (rejected && !mentionsLostResponse(a.err)) || (permanent && undecodedInput(a.err))
 	if only && noEffect && t.Since(meta.VersionRetryInput) {
 		t.MarkStep(j, ref.Step, job.MarkRejected)
 	}
@@ -235,7 +235,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 		workflow.ItemFailed(t, j, ref, g, e)
 		return
 	}
-	if sp.Step.Kind == dag.StepFold || !sp.Opts.Settled && !sp.ToleratesDeadItem(g) {
+	if sp.Step.Kind == dag.StepFold || (!sp.Opts.Settled && !sp.ToleratesDeadItem(g)) {
 		g.Live--
 		g.Dirty = true
 		if t.Since(meta.VersionRerun) {

@@ -121,7 +121,7 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	if s == nil {
 		return unknownSession(c.Session)
 	}
-	s.Stopped = s.Stopped || c.Stopped && t.Since(meta.VersionWorkerLoss)
+	s.Stopped = s.Stopped || (c.Stopped && t.Since(meta.VersionWorkerLoss))
 	t.M.DrainSession(s)
 	return txn.Answer{Session: s.ID}
 }

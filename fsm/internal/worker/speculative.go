@@ -94,7 +94,7 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
 	q := t.M.Names.Queues[sp.Queue]
-	if q.Paused || t.DiskPaused() || j.State == record.JobPaused && t.Since(meta.VersionFamily) || t.M.Throttled(q, sp.Kind, tk.Part) {
+	if q.Paused || t.DiskPaused() || (j.State == record.JobPaused && t.Since(meta.VersionFamily)) || t.M.Throttled(q, sp.Kind, tk.Part) {
 		return false
 	}
 	g := t.M.ChooseForSpeculation(q, txn.LaneKind(j, sp.Kind), tk.Session)

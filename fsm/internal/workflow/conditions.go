@@ -23,7 +23,7 @@ func SkipIfNotNeeded(t *txn.Tx, j *job.Job, i uint32) bool {
 	s := j.Plan.Steps[i].Step
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
 	lostRace := j.LostRace(i)
-	skip := lostRace || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
+	skip := lostRace || s.Input.Lacks(skipped) || (s.Until != nil && s.Until.Lacks(skipped))
 	if skip && !lostRace && j.Plan.Graph.HasSpared(dag.StepID(i), j.Progress) {
 		failStep(t, j, j.Ref(i), tooFewValuesError(s, 0))
 		return true

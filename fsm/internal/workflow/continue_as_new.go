@@ -140,5 +140,5 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 // isFirstRound reports whether the job's current run has not been retried. Below VersionRerun, step
 // delays apply only then.
 func isFirstRound(t *txn.Tx, j *job.Job) bool {
-	return j.Round == 0 || j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Round == j.Round
+	return j.Round == 0 || (j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Round == j.Round)
 }

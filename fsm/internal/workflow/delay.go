@@ -34,7 +34,7 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 		}
 		due = at
 	}
-	if byWall && due <= t.Wall || !byWall && sp.Opts.DelayMS == 0 {
+	if (byWall && due <= t.Wall) || (!byWall && sp.Opts.DelayMS == 0) {
 		return false
 	}
 	s, ref := &j.Steps[i], j.Ref(i)
@@ -67,7 +67,7 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 func delayAtStart(t *txn.Tx, j *job.Job, i uint32) bool {
 	if t.Since(meta.VersionRerun) {
 		// Skipping an earlier step may have started this step's delay already.
-		return j.Delayed(i) && t.Get(j.DelayKey(i)) != nil || Delay(t, j, i)
+		return (j.Delayed(i) && t.Get(j.DelayKey(i)) != nil) || Delay(t, j, i)
 	}
 	return (isFirstRound(t, j) || j.Plan.Steps[i].Step.Until != nil) && Delay(t, j, i)
 }

@@ -70,7 +70,7 @@ func mayBeSkipped(t *txn.Tx, j *job.Job, race uint32) bool {
 		case record.TaskSkipped:
 			skippable[i] = true
 		case record.TaskBlocked, record.TaskScheduled:
-			skippable[i] = len(step.When) > 0 && !taken || step.Lacks(may)
+			skippable[i] = (len(step.When) > 0 && !taken) || step.Lacks(may)
 		}
 	}
 	return g.Steps[race].Input.Lacks(may)

@@ -27,7 +27,7 @@ func Start(t *txn.Tx, j *job.Job) {
 		switch {
 		case j.State.Ended():
 			return // an earlier step has failed the job, for example by an invalid input
-		case s.State != record.TaskBlocked && s.State != record.TaskScheduled || !isReady(t, j, uint32(i)):
+		case (s.State != record.TaskBlocked && s.State != record.TaskScheduled) || !isReady(t, j, uint32(i)):
 		case due && j.HasConditionOrDate(uint32(i)) && t.Spent():
 			s.Due = 0 // the start time has come; the step waits only for the next entry
 			j.Touch(uint32(i))
@@ -92,7 +92,7 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 	}
 	t.CountSteps(len(step.Input.Any))
 	arrived, open := j.RaceValues(i)
-	return len(arrived) >= step.Enough() || len(arrived)+open < step.Enough() && !mayBeSkipped(t, j, i)
+	return len(arrived) >= step.Enough() || (len(arrived)+open < step.Enough() && !mayBeSkipped(t, j, i))
 }
 
 // StepDone finishes a step with success.
@@ -141,7 +141,7 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 		if j.Plan.Steps[d].Step.Finally { // finishRun starts it
 			continue
 		}
-		if !j.HasConditionOrDate(uint32(d)) || !deferred && !t.Spent() {
+		if !j.HasConditionOrDate(uint32(d)) || (!deferred && !t.Spent()) {
 			if SkipIfNotNeeded(t, j, uint32(d)) || Delay(t, j, uint32(d)) {
 				continue
 			}

@@ -118,7 +118,7 @@ type target struct {
 
 // duration returns how long the step takes, or 0 if that is not known yet.
 func (t *target) duration() time.Duration {
-	if len(t.samples) == 0 || len(t.samples) < minSamples && slices.Min(t.samples) < longSample {
+	if len(t.samples) == 0 || (len(t.samples) < minSamples && slices.Min(t.samples) < longSample) {
 		return 0
 	}
 	// A busy machine only adds to the measure, and a kill after the last effect would show nothing.
@@ -340,7 +340,7 @@ func (b outbox) releaseKilled(session uint64, identified bool) {
 	for _, g := range leases {
 		// An at-most-once task was dispatched since the leader looked. A worker that was not
 		// identified may have survived, as in a container.
-		if g.AtMostOnce || !identified && !g.MayOverlap {
+		if g.AtMostOnce || (!identified && !g.MayOverlap) {
 			continue
 		}
 		kind := story.Move

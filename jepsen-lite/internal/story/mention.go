@@ -333,7 +333,7 @@ func labeledNumbers(line string) (all []labeled) {
 			introduced := strings.Contains(separator, ":")
 			isNoun := !isFiller(previous) && (introduced || !isParticiple(previous))
 			// So is that of "orders=40".
-			isCount := introduced && startsWithWord(rest) || separator == "=" && strings.HasSuffix(previous, "s")
+			isCount := (introduced && startsWithWord(rest)) || (separator == "=" && strings.HasSuffix(previous, "s"))
 			accepted = isNoun && attached.MatchString(separator) && !isCount
 		}
 		if accepted {

@@ -171,7 +171,7 @@ func (b *Book) fixes(met [][]Event, all bool) (fixes []Fix) {
 				fix.Jobs++
 			}
 		}
-		switch wanted := fix.Jobs > 0 || all && slices.ContainsFunc(b.events, r.appliesTo); {
+		switch wanted := fix.Jobs > 0 || (all && slices.ContainsFunc(b.events, r.appliesTo)); {
 		case wanted && !all && r.isCommon():
 			common = append(common, fix)
 		case wanted:

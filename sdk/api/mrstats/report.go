@@ -123,7 +123,7 @@ func (m MapReduce) Report(results Results) (Report, error) {
 	for i, s := range m.steps() {
 		name := [...]string{"plan", "map", "shuffle", "reduce", "finish"}[i]
 		r.Phases = append(r.Phases, Phase{Name: name, Step: s.GetName(), State: s.GetState(), Done: s.GetSucceeded(), Total: s.GetTotal()})
-		if i == len(lists) || s.GetSucceeded() == 0 || i < 2 && m.Map.GetTotal() > maxResults {
+		if i == len(lists) || s.GetSucceeded() == 0 || (i < 2 && m.Map.GetTotal() > maxResults) {
 			continue
 		}
 		doc, err := results(s)

@@ -19,7 +19,7 @@ func BaseURL(address string) (string, error) {
 		return "", fmt.Errorf("address %q: %w", address, err)
 	}
 	bare := raw != address
-	if u.Hostname() == "" || bare && u.Port() == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Scheme != "http" && u.Scheme != "https" {
+	if u.Hostname() == "" || (bare && u.Port() == "") || u.User != nil || u.RawQuery != "" || u.Fragment != "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return "", fmt.Errorf("address %q is not host:port or a URL such as https://jobs.example.org/fanfold", address)
 	}
 	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil

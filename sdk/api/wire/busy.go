@@ -60,7 +60,7 @@ func (h *Heeding) Do(r *http.Request) (*http.Response, error) {
 		_ = res.Body.Close()
 		return nil, ErrBodyTooLarge
 	}
-	if err != nil || res.StatusCode != http.StatusTooManyRequests && res.StatusCode != http.StatusServiceUnavailable {
+	if err != nil || (res.StatusCode != http.StatusTooManyRequests && res.StatusCode != http.StatusServiceUnavailable) {
 		return res, err
 	}
 	after, ok := retryAfter(res.Header)

@@ -29,7 +29,7 @@ func NewAnswer(job string) (path string, sum []byte) {
 // or of a proxy in front of the cluster.
 func AnswerURL(at, path string) (string, error) {
 	u, err := url.Parse(at)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
 		return "", fmt.Errorf("%q is not a public URL of the cluster, such as https://jobs.example.org", at)
 	}
 	return strings.TrimSuffix(u.String(), "/") + path, nil

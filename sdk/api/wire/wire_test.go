@@ -26,7 +26,7 @@ func TestCodec_WritesAndReadsWhatTheLibraryDoes(t *testing.T) {
 		draw(t, m.ProtoReflect(), rapid.Bool().Draw(t, "with bad strings"))
 		_, refused := proto.Marshal(m)
 		data, err := wire.Codec{}.MarshalAppend([]byte("before"), m)
-		if (err != nil) != (refused != nil) || err != nil && err.Error() != refused.Error() {
+		if (err != nil) != (refused != nil) || (err != nil && err.Error() != refused.Error()) {
 			t.Fatalf("error %v, and the library says %v", err, refused)
 		}
 		if err != nil {

@@ -65,7 +65,7 @@ func store[T any](read func() T) decoder {
 }
 
 func (v converter) to(t reflect.Type) decoder {
-	document := v.n.kind == kindJSON || v.tag.JSON && (v.textual() || v.n.kind == kindBinary)
+	document := v.n.kind == kindJSON || (v.tag.JSON && (v.textual() || v.n.kind == kindBinary))
 	unmarshalsText := implements[encoding.TextUnmarshaler](t)
 	var decode decoder
 	switch k := t.Kind(); {
@@ -127,7 +127,7 @@ func (v converter) toScanner(t reflect.Type) decoder {
 
 func (v converter) toInteger(t reflect.Type) decoder {
 	unsigned := t.Kind() >= reflect.Uint
-	if t.Size() == 8 && (v.n.kind == kindInt && !unsigned || v.n.kind == kindUint && unsigned) {
+	if t.Size() == 8 && ((v.n.kind == kindInt && !unsigned) || (v.n.kind == kindUint && unsigned)) {
 		c := v.c
 		if unsigned {
 			return func(to unsafe.Pointer) { *(*uint64)(to) = c.uint() }
@@ -179,7 +179,7 @@ func (v converter) toFloat32() decoder {
 }
 
 func (v converter) toBytes(t reflect.Type) decoder {
-	raw := v.n.kind == kindInterval || v.n.kind == kindDecimal && v.tag.Decimal && v.n.storedAsBytes()
+	raw := v.n.kind == kindInterval || (v.n.kind == kindDecimal && v.tag.Decimal && v.n.storedAsBytes())
 	if !raw && !v.textual() && v.n.kind != kindBinary && v.n.kind != kindUUID {
 		return nil
 	}

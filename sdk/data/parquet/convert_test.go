@@ -40,7 +40,7 @@ func converted[T any](t *testing.T, tag string) string {
 	if _, bad := failed.(*format.BadRecord); failed != nil && !bad {
 		return "fatal: " + failed.Error()
 	}
-	if null, err := read(); err != nil || !reflect.ValueOf(null).Elem().IsZero() && tag != "year" {
+	if null, err := read(); err != nil || (!reflect.ValueOf(null).Elem().IsZero() && tag != "year") {
 		t.Errorf("%s: null became %v, %v", tag, *null, err)
 	}
 	if failed != nil {
@@ -153,7 +153,7 @@ func writeAndReadBack(t *testing.T) string {
 		content, err := written(rows[:n]...)
 		must(t, err)
 		got, err := readAll[sample](content, 100_000)
-		if err != nil || n > 0 && !reflect.DeepEqual(rows[:n], got) || len(got) != n {
+		if err != nil || (n > 0 && !reflect.DeepEqual(rows[:n], got)) || len(got) != n {
 			t.Fatalf("%d rows: %v\n%.2000s", n, err, cmp.Diff(rows[:n], got, cmp.AllowUnexported(sample{})))
 		}
 		must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(n, ".parquet")), content, 0o644))

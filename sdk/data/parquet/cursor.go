@@ -96,7 +96,7 @@ func (c *cursor) advance() int {
 // shortcut returns a decoder like general, which needs one call instead of five for the commonest
 // types in a page without nulls.
 func (c *cursor) shortcut(t reflect.Type, general decoder) decoder {
-	isInt64 := t == reflect.TypeFor[int64]() || t == reflect.TypeFor[int]() && t.Size() == 8
+	isInt64 := t == reflect.TypeFor[int64]() || (t == reflect.TypeFor[int]() && t.Size() == 8)
 	switch {
 	case isInt64 && c.leaf.kind == kindInt:
 		narrow := c.leaf.width == 4

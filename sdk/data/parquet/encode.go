@@ -22,7 +22,7 @@ import (
 func (w *writer) compile(t reflect.Type, tag tag) (parquet.Node, encoder, error) {
 	first := len(w.columns)
 	n, encode, err := w.compilePresent(t, tag)
-	if k := t.Kind(); err != nil || k != reflect.Pointer && k != reflect.Slice && k != reflect.Map && k != reflect.Interface {
+	if k := t.Kind(); err != nil || (k != reflect.Pointer && k != reflect.Slice && k != reflect.Map && k != reflect.Interface) {
 		return n, encode, err
 	}
 	absent := w.absent(first)

@@ -89,7 +89,7 @@ func (p *pages) next(c *cursor) error {
 		}
 		return err
 	case meta.DataPage:
-		if p.leaf.rep > 0 && v1.RepetitionLevelEncoding != meta.RLE || p.leaf.def > 0 && v1.DefinitionLevelEncoding != meta.RLE {
+		if (p.leaf.rep > 0 && v1.RepetitionLevelEncoding != meta.RLE) || (p.leaf.def > 0 && v1.DefinitionLevelEncoding != meta.RLE) {
 			return errors.New("its levels have an unsupported encoding")
 		}
 		if body, err = p.decompress(p.raw, size); err != nil {
@@ -126,7 +126,7 @@ func (p *pages) next(c *cursor) error {
 	c.value, c.values = 0, values{}
 	c.indexed = false
 	switch {
-	case entries == 0 || p.leaf.def > 0 && bytes.IndexByte(c.defs, p.leaf.def) < 0:
+	case entries == 0 || (p.leaf.def > 0 && bytes.IndexByte(c.defs, p.leaf.def) < 0):
 	//lint:ignore SA1019 files of older writers use PlainDictionary
 	case encoding == meta.RLEDictionary || encoding == meta.PlainDictionary:
 		c.values, c.indexed = p.dictionary, true

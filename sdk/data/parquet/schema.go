@@ -121,7 +121,7 @@ func (b *schemaBuilder) value(e *element, n node) *node {
 	_, isList := e.LogicalType.Value.(*meta.ListType)
 	_, isMap := e.LogicalType.Value.(*meta.MapType)
 	isMap = isMap || e.is(deprecated.Map) || e.is(deprecated.MapKeyValue)
-	if !isList && !isMap && !e.is(deprecated.List) || len(e.children) != 1 || !e.children[0].repeated() {
+	if (!isList && !isMap && !e.is(deprecated.List)) || len(e.children) != 1 || !e.children[0].repeated() {
 		return b.group(e, n)
 	}
 	inner := e.children[0]

@@ -60,7 +60,7 @@ func (w *writer) Write(row reflect.Value) error {
 	if w.batched < batchBytes {
 		return nil
 	}
-	if err := w.flushBatch(); err != nil || w.bytes < rowGroupBytes && w.rows < rowGroupRows {
+	if err := w.flushBatch(); err != nil || (w.bytes < rowGroupBytes && w.rows < rowGroupRows) {
 		return err
 	}
 	w.bytes, w.rows = 0, 0

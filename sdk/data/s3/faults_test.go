@@ -187,7 +187,7 @@ func TestJob_RetriesWhatMaySucceedLaterOrElsewhere(t *testing.T) {
 		cluster.StartWorker(sdk.WorkerConfig{}, countWords)
 		job, err := countWords.Submit(t.Context(), cluster.Client(), data.Lines("s3://bucket/some folder/a"))
 		must(t, err)
-		if _, err := job.Await(t.Context()); (err != nil) != c.fails || c.fails && !strings.Contains(err.Error(), c.code) {
+		if _, err := job.Await(t.Context()); (err != nil) != c.fails || (c.fails && !strings.Contains(err.Error(), c.code)) {
 			t.Errorf("%s: %v", c.code, err)
 		}
 	}

@@ -40,7 +40,7 @@ func FuzzList(f *testing.F) {
 					files++
 				}
 			}
-			if files > bytes.Count(body, []byte("Contents")) || last == nil && status == http.StatusNotFound {
+			if files > bytes.Count(body, []byte("Contents")) || (last == nil && status == http.StatusNotFound) {
 				t.Fatalf("status %d: %d files, %v", status, files, last)
 			}
 		}

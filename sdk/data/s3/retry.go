@@ -91,7 +91,7 @@ func classify(err error) *requestError {
 	}
 	e.err = fmt.Errorf("%.500s (status %d)", text, e.status)
 	e.denied = e.status == http.StatusForbidden || e.status == http.StatusUnauthorized
-	e.temporary = e.status >= 500 && e.status != http.StatusNotImplemented ||
+	e.temporary = (e.status >= 500 && e.status != http.StatusNotImplemented) ||
 		e.status == http.StatusTooManyRequests || e.status == http.StatusRequestTimeout
 	switch e.code {
 	case "RequestTimeout", "RequestTimeTooSkewed", "BadDigest", "IncompleteBody", "OperationAborted":
@@ -121,7 +121,7 @@ func (c *client) authenticate(ctx context.Context) *requestError {
 	}
 	failed := classify(err)
 	_, network := errors.AsType[net.Error](err)
-	if c.retrieved.Load() || failed.status != 0 && failed.temporary || network && !c.fallback {
+	if c.retrieved.Load() || (failed.status != 0 && failed.temporary) || (network && !c.fallback) {
 		return &requestError{err: fmt.Errorf("get AWS credentials: %v", err), temporary: true, needsAction: true}
 	}
 	return &requestError{denied: true, err: fmt.Errorf("no AWS credentials: set AWS_ACCESS_KEY_ID and "+

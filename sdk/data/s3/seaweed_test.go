@@ -122,7 +122,7 @@ func startSeaweed(t *testing.T) *store {
 			_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &s.bucket}, options)
 			return err
 		})
-		if failed, ok := errors.AsType[*requestError](err); err == nil || ok && failed.status == http.StatusConflict {
+		if failed, ok := errors.AsType[*requestError](err); err == nil || (ok && failed.status == http.StatusConflict) {
 			s.pause = 200 * time.Millisecond
 			return s
 		} else if ctx.Err() != nil {

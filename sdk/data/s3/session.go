@@ -119,7 +119,7 @@ func loadClient() (*client, error) {
 		o.APIOptions = append(o.APIOptions, omitExtras)
 	})
 	if endpoint := c.api.Options().BaseEndpoint; endpoint != nil {
-		if u, err := url.Parse(*endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if u, err := url.Parse(*endpoint); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, fmt.Errorf("the S3 endpoint %q is not a URL such as https://host: check AWS_ENDPOINT_URL", *endpoint)
 		}
 	}
@@ -145,8 +145,8 @@ func (s *session) reload(ctx context.Context, rejected *client) bool {
 	// If this fails, before is empty, and any new credentials count as different.
 	before, _ := rejected.credentials.Retrieve(ctx)
 	after, err := fresh.credentials.Retrieve(ctx)
-	if err != nil || after.AccessKeyID == before.AccessKeyID && after.SecretAccessKey == before.SecretAccessKey &&
-		after.SessionToken == before.SessionToken {
+	if err != nil || (after.AccessKeyID == before.AccessKeyID && after.SecretAccessKey == before.SecretAccessKey &&
+		after.SessionToken == before.SessionToken) {
 		return false
 	}
 	fresh.retrieved.Store(true)

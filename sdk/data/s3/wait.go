@@ -71,7 +71,7 @@ func (r *retries) pause(ctx context.Context, failed *requestError) bool {
 	if waited >= s.maxWait && r.failures >= attempts {
 		return false
 	}
-	if waited >= quietWait || failed.throttled() && s.traffic.gate.isNarrow() {
+	if waited >= quietWait || (failed.throttled() && s.traffic.gate.isNarrow()) {
 		s.traffic.log.note(ctx, s.bucket, failed)
 	}
 	doublings := r.failures - 1

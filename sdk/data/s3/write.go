@@ -141,7 +141,7 @@ func (w *writer) sendPart() error {
 
 // Upload sends the rest of the content as the last part, so that Commit is one small request.
 func (w *writer) Upload() error {
-	if w.err != nil || len(w.buf) == 0 && w.upload != nil {
+	if w.err != nil || (len(w.buf) == 0 && w.upload != nil) {
 		return w.err
 	}
 	w.err = w.sendPart()

@@ -98,7 +98,7 @@ func (r *Router) testStreams(base string, p *path) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
 	err := r.cfg.TestStream(ctx, base)
-	if err == nil || connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+	if err == nil || (connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeDeadlineExceeded) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		p.streams = true

@@ -328,7 +328,7 @@ func (r *Router) testAddress(base string) {
 	// A node of release 0.2 denies its status to a worker's token. That identifies the cluster too,
 	// because no other cluster knows the token's role.
 	knowsToken := connect.CodeOf(o.err) == connect.CodePermissionDenied
-	if !knowsToken && (o.err != nil || o.cluster != r.cluster && !configured) {
+	if !knowsToken && (o.err != nil || (o.cluster != r.cluster && !configured)) {
 		return
 	}
 	delete(r.tried, base)
@@ -349,7 +349,7 @@ func (r *Router) recheckLeader(url int) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if o.cluster != r.cluster || o.leads && !o.proxied {
+	if o.cluster != r.cluster || (o.leads && !o.proxied) {
 		r.term, r.cluster = o.term, o.cluster
 		r.use(r.cfg.URLs[url], o.leads && !o.proxied)
 	}
@@ -374,7 +374,7 @@ func (r *Router) noteFollower(base string) {
 func (r *Router) HasBetter(base string, polling bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.leader != "" && r.leader != base || polling && r.paths[hostOf(base)].carriesStreams()
+	return (r.leader != "" && r.leader != base) || (polling && r.paths[hostOf(base)].carriesStreams())
 }
 
 // UntilBetter returns a context that is canceled with ErrBetterRoute when HasBetter becomes true.

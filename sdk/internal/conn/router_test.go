@@ -39,7 +39,7 @@ func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 				for i := range 30 {
 					began := time.Now()
 					base := r.Pick(t.Context())
-					if waited := time.Since(began); waited > 0 || i > 0 && base != c.want {
+					if waited := time.Since(began); waited > 0 || (i > 0 && base != c.want) {
 						t.Fatalf("call %d goes to %s after %v, want %s at once", i, base, waited, c.want)
 					}
 					time.Sleep(time.Second)

@@ -67,9 +67,9 @@ func hasLongNumber(doc []byte) bool {
 					i++
 				}
 			}
-		case c == '-' || c >= '0' && c <= '9':
+		case c == '-' || (c >= '0' && c <= '9'):
 			end := i + 1
-			for end < len(doc) && (doc[end] >= '0' && doc[end] <= '9' || strings.IndexByte("+-.eE", doc[end]) >= 0) {
+			for end < len(doc) && ((doc[end] >= '0' && doc[end] <= '9') || strings.IndexByte("+-.eE", doc[end]) >= 0) {
 				end++
 			}
 			if _, ok := floatOf(doc[i:end]); !ok {

@@ -171,7 +171,7 @@ func embedsDeeply(t reflect.Type, level int) bool {
 		if structfield.ParseTag(f.Tag).Embeds() {
 			return true
 		}
-		if k := f.Type.Kind(); f.Anonymous && (k == reflect.Pointer || k == reflect.Struct && (level == 2 || embedsDeeply(f.Type, level+1))) {
+		if k := f.Type.Kind(); f.Anonymous && (k == reflect.Pointer || (k == reflect.Struct && (level == 2 || embedsDeeply(f.Type, level+1)))) {
 			return true
 		}
 	}

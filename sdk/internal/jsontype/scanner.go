@@ -81,7 +81,7 @@ func (s *scanner) number() []byte {
 
 // oneOf consumes the next byte if it is a or b. It skips no white space, and neither does digits.
 func (s *scanner) oneOf(a, b byte) bool {
-	if s.at == len(s.doc) || s.doc[s.at] != a && s.doc[s.at] != b {
+	if s.at == len(s.doc) || (s.doc[s.at] != a && s.doc[s.at] != b) {
 		return false
 	}
 	s.at++

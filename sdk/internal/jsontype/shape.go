@@ -168,7 +168,7 @@ func IsKey(t reflect.Type) bool {
 	case reflect.Bool, reflect.String:
 		return true
 	}
-	return t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || implements(t, textMarshaler)
+	return (t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr) || implements(t, textMarshaler)
 }
 
 func implements(t, iface reflect.Type) bool {

@@ -40,7 +40,7 @@ func (w *walker) mayContain(t reflect.Type) (may bool) {
 		may = w.mayContain(t.Elem())
 	case kind == reflect.Struct:
 		for f := range t.Fields() {
-			may = may || isEncoded(f) && w.mayContain(f.Type)
+			may = may || (isEncoded(f) && w.mayContain(f.Type))
 		}
 	}
 	w.reaches[t] = may

@@ -124,7 +124,7 @@ func embedded(f reflect.StructField) reflect.Type {
 
 func validKey(t reflect.Type) bool {
 	k := t.Kind()
-	return k == reflect.String || k >= reflect.Int && k <= reflect.Uintptr || has[encoding.TextMarshaler](t)
+	return k == reflect.String || (k >= reflect.Int && k <= reflect.Uintptr) || has[encoding.TextMarshaler](t)
 }
 
 // has reports whether a concrete type, or a pointer to it, implements the interface I.

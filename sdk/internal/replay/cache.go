@@ -131,7 +131,7 @@ func (c *Cache) Close() {
 func (x *Execution) park(w *apiv1.JournalWrite, o Outcome, atLeast time.Duration) {
 	x.stopIfDry()
 	grace := graceOf(len(x.entries))
-	if atLeast > grace || x.id == 0 && w == nil { // without a journal, nothing tells whether the job is still the same
+	if atLeast > grace || (x.id == 0 && w == nil) { // without a journal, nothing tells whether the job is still the same
 		if w != nil {
 			x.write(w)
 		}

@@ -49,7 +49,7 @@ func (x *Execution) Changed(name string) bool {
 		return true
 	}
 	here := currentStack()
-	if x.behind() || x.strict && !c.mayBeginAt(here) {
+	if x.behind() || (x.strict && !c.mayBeginAt(here)) {
 		if !x.behind() && c.refused.equal(here) {
 			x.warnOfChange(c, name, "stays false in a loop, because it was false in an earlier place. If the loop is "+
 				"independent of that place, give it a name of its own")

@@ -107,5 +107,5 @@ func agree(shape, a, b any) bool {
 			return true
 		}
 	}
-	return reflect.DeepEqual(a, b) || dropZeros(a) && dropZeros(b)
+	return reflect.DeepEqual(a, b) || (dropZeros(a) && dropZeros(b))
 }

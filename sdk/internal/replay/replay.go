@@ -251,7 +251,7 @@ func (x *Execution) end(result []byte, err error) {
 		x.checkExpected()
 	}
 	x.settleCalls(err != nil)
-	if len(x.pending) > 0 || err != nil && x.host().HasReplies() {
+	if len(x.pending) > 0 || (err != nil && x.host().HasReplies()) {
 		x.write(&apiv1.JournalWrite{})
 	}
 	if observe, ok := x.ctx.Value(observerKey{}).(func(Outcome)); ok && x.strict {

@@ -61,7 +61,7 @@ func (x *Execution) canStandFor(e *Entry, cases []*apiv1.JournalCase) bool {
 	received := e.finished && e.Err == nil
 	endless := e.delayMS != nil && *e.delayMS == 0
 	canGainCases := x.dry != nil || x.host().ClusterVersion() >= versionBatches
-	return hasCase && (received || endless && canGainCases)
+	return hasCase && (received || (endless && canGainCases))
 }
 
 // awaitWait returns when a wait has finished. It adds more cases to those that were recorded.

@@ -20,7 +20,7 @@ func Scalar(t reflect.Type) *dag.As {
 		a.Kind = "int64" // the same on every platform
 	case kind == reflect.Uint || kind == reflect.Uintptr:
 		a.Kind = "uint64"
-	case kind >= reflect.Bool && kind <= reflect.Uint64 || kind == reflect.String:
+	case (kind >= reflect.Bool && kind <= reflect.Uint64) || kind == reflect.String:
 		a.Kind = kind.String()
 	}
 	return a

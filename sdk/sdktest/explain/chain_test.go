@@ -177,13 +177,13 @@ func (w *world) check(e *sdk.Explanation, job string, started time.Time, want tr
 	r := last.Reasons[0]
 	since := time.UnixMilli(r.SinceMs).Sub(started)
 	switch {
-	case last.Id != job || want.step != "" && last.Step != want.step:
+	case last.Id != job || (want.step != "" && last.Step != want.step):
 		w.Errorf("the chain does not end at step %s of job %s", want.step, job)
 	case r.Code != want.code || slices.ContainsFunc(want.text, func(part string) bool { return !strings.Contains(r.Text, part) }):
 		w.Errorf("the cause is not %s with %q", want.code, want.text)
 	case r.Worker != want.worker:
 		w.Errorf("the worker is %q, want %q", r.Worker, want.worker)
-	case (r.Shard == nil) != (want.item == nil) || want.item != nil && *r.Shard != *want.item:
+	case (r.Shard == nil) != (want.item == nil) || (want.item != nil && *r.Shard != *want.item):
 		w.Errorf("the item is %v", r.Shard)
 	case want.since && since.Abs() > 3*time.Second:
 		w.Errorf("the wait is said to have begun %v after the job", since)

@@ -138,7 +138,7 @@ func (s *Authenticator) fromClient(q request, set *fsm.Tokens) admission {
 func (s *Authenticator) withoutToken(q request, on basis) admission {
 	var who Identity
 	passesOn := q.secret != "" && !s.isOwner(q.secret) && s.tokens() == nil
-	named := q.rule.Audit || passesOn || q.Method == http.MethodPost && s.isPage(q.Request)
+	named := q.rule.Audit || passesOn || (q.Method == http.MethodPost && s.isPage(q.Request))
 	if named {
 		who = s.identityOf(q.Request)
 	}

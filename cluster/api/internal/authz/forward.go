@@ -62,7 +62,7 @@ func (s *Authenticator) fromNode(q request, set *fsm.Tokens, node bool) admissio
 	marked := q.Header.Get(ForwardedHeader) == forwardedUnchecked
 	vouched := node && isNodeSecret(set, q.secret) && !marked
 	// Without TLS and tokens, nothing tells a node from a client, and nothing needs to.
-	trusted := node || !required && q.TLS == nil
+	trusted := node || (!required && q.TLS == nil)
 	if !trusted && !required {
 		return s.fromClient(q, set)
 	}

@@ -116,7 +116,7 @@ func CheckEventFilter(scheme string, events []string, version uint32) error {
 			return convert.Invalid(
 				"invalid event filter %.100q: use a GitHub event, such as push, or an event and its action, such as pull_request.opened",
 				e)
-		case version < fsm.VersionEventPatterns && (strings.Contains(e, "*") || github && strings.Contains(e, ".")):
+		case version < fsm.VersionEventPatterns && (strings.Contains(e, "*") || (github && strings.Contains(e, "."))):
 			return convert.Invalid("the event filter %.100q needs cluster version %d: run `fanfold cluster upgrade finish`",
 				e, fsm.VersionEventPatterns)
 		}

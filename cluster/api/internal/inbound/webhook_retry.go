@@ -116,7 +116,7 @@ func (rc *receiver) whileLeads(ctx context.Context, leader string) (context.Cont
 			case <-time.After(2 * holdFirst):
 			}
 			_, here := rc.cfg.Node.Leading()
-			if now, known := rc.cfg.Node.LeaderAPI(); here || known && now != leader {
+			if now, known := rc.cfg.Node.LeaderAPI(); here || (known && now != leader) {
 				return
 			}
 		}

@@ -95,7 +95,7 @@ func TestLinks_FollowTheDependencies(t *testing.T) {
 		for n, to := range index {
 			for _, before := range n.After {
 				from := index[before]
-				if depends[[2]int{from, to}] = true; from != to && !reachable(from, to) || from == to && !groups[to].sequence {
+				if depends[[2]int{from, to}] = true; (from != to && !reachable(from, to)) || (from == to && !groups[to].sequence) {
 					t.Fatalf("seed %d: nothing shows that %s follows %s", seed, n.Name(), before.Name())
 				}
 			}

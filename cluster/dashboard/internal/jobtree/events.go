@@ -28,7 +28,7 @@ func (e Event) Selected() bool {
 		return false
 	}
 	t := e.Node.tree
-	if t.Selected == nil || t.Selected == t.Root.Inner[0] && len(t.Root.steps()) == 1 { // the only step is always selected
+	if t.Selected == nil || (t.Selected == t.Root.Inner[0] && len(t.Root.steps()) == 1) { // the only step is always selected
 		return false
 	}
 	return e.Node.Selected() || e.Node.inside(t.Selected)

@@ -72,7 +72,7 @@ func (n *Node) soleFunction() bool { return n.Function() && len(n.Job.GetSteps()
 func (n *Node) measureFunction() {
 	entries := n.Journal.GetEntries()
 	switch {
-	case n.EndedMS == 0 || n.Journal != nil && len(entries) == 0:
+	case n.EndedMS == 0 || (n.Journal != nil && len(entries) == 0):
 	case len(entries) > 0 && entries[0].GetNumber() == 1 && n.Journal.GetRun() == 0:
 		n.BeganMS = max(n.ReadyMS, min(entries[0].GetStartedMs()-entries[0].GetTookMs(), cmp.Or(n.BeganMS, n.EndedMS)))
 	default:

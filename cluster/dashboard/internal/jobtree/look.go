@@ -79,7 +79,7 @@ func (n *Node) Look() Look {
 	switch {
 	case n.ForEach() && look == Waiting && s.GetStarted() > 0:
 		return Running
-	case !n.HasItems() || look != Running && look != Queued:
+	case !n.HasItems() || (look != Running && look != Queued):
 		return look
 	case s.GetStarted() > 0:
 		return Running
@@ -148,7 +148,7 @@ type Progress struct {
 func (n *Node) Progress() *Progress {
 	s := n.Step
 	switch {
-	case n.HasItems() || n.ForEach() && s.GetState() == "WAITING":
+	case n.HasItems() || (n.ForEach() && s.GetState() == "WAITING"):
 		p := &Progress{Done: s.GetSucceeded(), Total: s.GetTotal(), Unit: map[string]string{"map": "item", "fold": "task", "jobs": "job"}[s.GetKind()]}
 		p.Parts = []Count{
 			{Succeeded, s.GetSucceeded()}, {Failed, s.GetDead()}, {Canceled, s.GetDiscarded()}, {Retrying, s.GetRetrying()}, {Running, s.GetStarted()},

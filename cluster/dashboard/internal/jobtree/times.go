@@ -56,7 +56,7 @@ func (n *Node) measureStep(start, end, followed int64) {
 	}
 	kind, state := n.Step.GetKind(), n.Step.GetState()
 	switch {
-	case state == "BLOCKED" || t.EndedMS != 0 && t.EndedMS < start: // the times are of an earlier round, or of the job that was forked
+	case state == "BLOCKED" || (t.EndedMS != 0 && t.EndedMS < start): // the times are of an earlier round, or of the job that was forked
 		t.BeganMS, t.EndedMS = 0, 0
 	case kind == "some":
 		t.BeganMS = t.EndedMS
@@ -138,7 +138,7 @@ func (t *Tree) CriticalPath() *Path {
 // Took returns how long the node has run, or "" if it has not started.
 func (n *Node) Took() string {
 	switch {
-	case n.BeganMS == 0 || n.Inferred && n.BeganMS == n.EndedMS:
+	case n.BeganMS == 0 || (n.Inferred && n.BeganMS == n.EndedMS):
 		return ""
 	case n.Inferred:
 		return "≈ " + Duration(n.EndedMS-n.BeganMS)

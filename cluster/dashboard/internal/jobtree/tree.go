@@ -232,14 +232,14 @@ func (l *loader) add(parent, n *Node) {
 	parent.Inner = append(parent.Inner, n)
 	all := at.OpenAll && !parent.ForEach() && !parent.Function() // their jobs are many, and would bury the rest
 	n.Open = parent.Open && (all || l.onPath[n.Key] != "" || slices.Contains(at.Open, n.Key) ||
-		n.soleFunction() || n.Function() && l.entryOnPath[n.Key] != 0)
+		n.soleFunction() || (n.Function() && l.entryOnPath[n.Key] != 0))
 	switch {
 	case n.jobID == "":
 	case n.Open:
 		l.queues[queueOpen] = append(l.queues[queueOpen], n)
 	case parent.Open && n.isSelection():
 		l.queues[queueCollapsed] = slices.Insert(l.queues[queueCollapsed], 0, n)
-	case parent.Open || parent.ForEach() && parent.isSelection():
+	case parent.Open || (parent.ForEach() && parent.isSelection()):
 		l.queues[queueCollapsed] = append(l.queues[queueCollapsed], n)
 	case at.View == "events":
 		l.queues[queueHidden] = append(l.queues[queueHidden], n)
@@ -287,7 +287,7 @@ func (t *Tree) Nested() bool { return slices.ContainsFunc(t.Root.Inner, (*Node).
 func (t *Tree) AnyOpen() bool { return len(t.open) > 0 }
 
 // Expandable reports whether the node has jobs or steps in it.
-func (n *Node) Expandable() bool { return n.jobID != "" || len(n.Inner) > 0 && !n.soleFunction() }
+func (n *Node) Expandable() bool { return n.jobID != "" || (len(n.Inner) > 0 && !n.soleFunction()) }
 
 // ForEach reports whether the node is a step that runs a child job for each item.
 func (n *Node) ForEach() bool { return n.Step.GetKind() == "jobs" }
@@ -335,7 +335,7 @@ func (n *Node) Name() string {
 
 // Path returns the node's name after those of its ancestors.
 func (n *Node) Path() string {
-	if n.Depth() <= 0 || n.Depth() == 1 && n.Parent.soleFunction() {
+	if n.Depth() <= 0 || (n.Depth() == 1 && n.Parent.soleFunction()) {
 		return n.Name()
 	}
 	return n.Parent.Path() + " › " + n.Name()

@@ -58,7 +58,7 @@ func (r *renderer) value(name string, v gjson.Result, comma string, depth int) b
 			return true
 		})
 	}
-	if len(members) == 0 || depth > 0 && len(v.Raw) <= inlineBytes {
+	if len(members) == 0 || (depth > 0 && len(v.Raw) <= inlineBytes) {
 		var line bytes.Buffer
 		_ = json.Compact(&line, []byte(v.Raw)) // it is valid
 		class := map[gjson.Type]string{gjson.String: "string", gjson.JSON: "plain"}[v.Type]
@@ -73,7 +73,7 @@ func (r *renderer) value(name string, v gjson.Result, comma string, depth int) b
 		opening, closing = "{", "}"
 	}
 	state := ""
-	if depth == 0 || depth < openDepth && len(members) <= openMembers {
+	if depth == 0 || (depth < openDepth && len(members) <= openMembers) {
 		state = " open"
 	}
 	r.out.WriteString("<details" + state + "><summary>" + name + opening + span("folded", " "+strconv.Itoa(len(members))+" … "+closing+comma) +

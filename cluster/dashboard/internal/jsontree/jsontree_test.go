@@ -23,7 +23,7 @@ func FuzzRender(f *testing.F) {
 	f.Fuzz(func(t *testing.T, doc string) {
 		var want, got bytes.Buffer
 		page := string(Render(doc))
-		if json.Compact(&want, []byte(doc)) != nil || page == "" && strings.Count(doc, "[")+strings.Count(doc, "{")+strings.Count(doc, ",") >= maxDepth {
+		if json.Compact(&want, []byte(doc)) != nil || (page == "" && strings.Count(doc, "[")+strings.Count(doc, "{")+strings.Count(doc, ",") >= maxDepth) {
 			if page != "" {
 				t.Fatalf("invalid %q is rendered", doc)
 			}

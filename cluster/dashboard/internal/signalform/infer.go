@@ -88,7 +88,7 @@ func (in *inference) addCondition(c dag.Condition) {
 		if !in.isWait(source) || len(path) == 0 || path[0] != "value" {
 			return
 		}
-		in.several = in.several || in.tested != nil && !slices.Equal(in.tested, path)
+		in.several = in.several || (in.tested != nil && !slices.Equal(in.tested, path))
 		in.tested = path
 		in.quoted = isQuoted(&c.Of)
 		for _, is := range c.Is {

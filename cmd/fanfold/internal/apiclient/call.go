@@ -131,7 +131,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		if progress {
 			deadline = time.Now().Add(c.retryFor)
 		}
-		if info != nil || busy != nil || nodeErr == nil && (progress || c.answered.Load()) {
+		if info != nil || busy != nil || (nodeErr == nil && (progress || c.answered.Load())) {
 			nodeErr = err
 		}
 		if leader == "" {

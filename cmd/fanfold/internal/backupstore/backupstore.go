@@ -284,5 +284,5 @@ func archived(err error) bool {
 func transient(err error) bool {
 	var failure interface{ Temporary() bool }
 	code, _ := exit.Of(err)
-	return code == exit.Unavailable || errors.As(err, &failure) && failure.Temporary()
+	return code == exit.Unavailable || (errors.As(err, &failure) && failure.Temporary())
 }

@@ -179,7 +179,7 @@ func TestChoose_GoesByHeadersAndSaysWhenItMayBeWrong(t *testing.T) {
 			if code, _ := exit.Of(err); got != test.want || code != test.code {
 				t.Errorf("chose %q, %v; want %q and exit code %d", got, err, test.want, test.code)
 			}
-			if notes := s.notes.String(); !strings.Contains(notes, test.warning) || test.warning == "" && notes != "" {
+			if notes := s.notes.String(); !strings.Contains(notes, test.warning) || (test.warning == "" && notes != "") {
 				t.Errorf("notes %q, want %q", notes, test.warning)
 			}
 		})

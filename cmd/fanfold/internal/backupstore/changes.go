@@ -91,7 +91,7 @@ func (repo *Repository) readChanges(
 ) (all []backup.Change, written time.Time, err error) {
 	err = repo.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
 		written = h.Taken
-		if h.Cluster != p.cluster || base.Salt != nil && h.Salt == nil {
+		if h.Cluster != p.cluster || (base.Salt != nil && h.Salt == nil) {
 			return fmt.Errorf("%w (it is from another cluster, or is not encrypted like the backup)", backup.ErrDamaged)
 		}
 		if all, err = backup.ReadChanges(r, p.first-1); err == nil && uint64(len(all)) != p.last-p.first+1 {

@@ -111,7 +111,7 @@ var errForeign = errors.New("it is damaged, or was not written by `fanfold backu
 func (repo *Repository) ownHeader(ctx context.Context, dir, name string) (backup.Header, error) {
 	if !repo.isLink(dir + name) {
 		h, err := repo.header(ctx, dir+name, backup.File)
-		if err == nil && h.Name == name || err != nil && !errors.Is(err, backup.ErrDamaged) {
+		if (err == nil && h.Name == name) || (err != nil && !errors.Is(err, backup.ErrDamaged)) {
 			return h, err
 		}
 	}

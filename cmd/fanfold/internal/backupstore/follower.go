@@ -93,7 +93,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || err != nil && f.cluster == "" {
+		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || (err != nil && f.cluster == "") {
 			return err
 		}
 		failures.report(cmp.Or(errVolume, err))
@@ -173,7 +173,7 @@ func (f *Follower) resume(ctx context.Context, cluster string) error {
 	if err != nil {
 		return err
 	}
-	if base.Name == "" || cluster != "" && cluster != owner {
+	if base.Name == "" || (cluster != "" && cluster != owner) {
 		f.base = Backup{}
 		f.owner, f.cluster = owner, ""
 		return nil // Run takes a new full backup, or rejects the cluster

@@ -23,7 +23,7 @@ func sameHistory(m *fsm.Machine, changes []backup.Change) bool {
 		if c.Index < index {
 			continue
 		}
-		if c.Term < term || c.Index == index && c.Term != term {
+		if c.Term < term || (c.Index == index && c.Term != term) {
 			return false
 		}
 		entry, err := fsm.DecodeEntry(c.Data)

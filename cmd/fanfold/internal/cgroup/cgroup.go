@@ -38,7 +38,7 @@ func limitOf(root fs.FS, fsType, group string, files ...string) int64 {
 	for _, line := range lines(root, "proc/self/mountinfo") {
 		before, after, _ := strings.Cut(line, " - ")
 		mount, source := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 5 || len(source) < 3 || source[0] != fsType || fsType == "cgroup" && !hasMemory(source[2]) {
+		if len(mount) < 5 || len(source) < 3 || source[0] != fsType || (fsType == "cgroup" && !hasMemory(source[2])) {
 			continue
 		}
 		// A container without a cgroup namespace sees its own cgroup mounted at the top.

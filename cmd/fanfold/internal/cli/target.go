@@ -78,7 +78,7 @@ func (a *App) resolve() error {
 	if name == "" && !chosen && a.Address == "" {
 		name = os.Getenv("FANFOLD_CONTEXT")
 	}
-	if name != "" || a.Address == "" && !chosen {
+	if name != "" || (a.Address == "" && !chosen) {
 		file, err := contexts.Read()
 		if err != nil {
 			return exit.With(exit.Usage, "", err)

@@ -110,7 +110,7 @@ func (f *TimeFlags) ChangesSteps() (changes bool) {
 
 // Override writes the flags that were set into the options of every step, and validates the result.
 func (f *TimeFlags) Override(g *dag.Graph) (*dag.Graph, error) {
-	if f.given("retry-factor") && !(f.factor >= 1 && f.factor <= 1000) || f.given("retry-jitter") && !(f.jitter <= 1) {
+	if (f.given("retry-factor") && !(f.factor >= 1 && f.factor <= 1000)) || (f.given("retry-jitter") && !(f.jitter <= 1)) {
 		return nil, exit.Usagef("--retry-factor must be from 1 to 1,000, and --retry-jitter at most 1")
 	}
 	set := func(flag string, field *int64, d time.Duration) {

@@ -98,7 +98,7 @@ func isNodeFile(path string) bool {
 		return false
 	}
 	resolved, err := filepath.EvalSymlinks(given)
-	return inDataDir(given) || err == nil && inDataDir(resolved)
+	return inDataDir(given) || (err == nil && inDataDir(resolved))
 }
 
 func inDataDir(path string) bool {

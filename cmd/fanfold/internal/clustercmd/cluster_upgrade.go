@@ -67,7 +67,7 @@ func newestVersion(s *apiv1.ClusterStatusResponse) uint32 {
 // upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
 func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 	newest, at := newestVersion(s), s.GetClusterVersion()
-	if newest <= at || s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0 { // an empty node does not know the version
+	if newest <= at || (s.GetAppliedIndex() == 0 && len(s.GetNodes()) == 0) { // an empty node does not know the version
 		return ""
 	}
 	var old, silent []string

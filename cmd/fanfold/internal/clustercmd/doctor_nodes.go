@@ -91,7 +91,7 @@ func nodeProbes(s apiclient.Survey) []apiclient.Probe {
 			func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
 		// Check the responding node's ID: a node of release 0.2 returns its own status instead of
 		// relaying the probe to the member.
-		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
+		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || (m.Err != nil && m.Node.GetReachable())) {
 			all = append(all, m.Probe)
 		}
 	}

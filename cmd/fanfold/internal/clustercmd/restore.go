@@ -245,7 +245,7 @@ func readBackup(
 		v.Note("reading %s and the changes after it", v.Path(name))
 	}
 	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
-		if !until.IsZero() && h.Taken.After(until) || named && p.cluster != "" && h.Cluster != p.cluster {
+		if (!until.IsZero() && h.Taken.After(until)) || (named && p.cluster != "" && h.Cluster != p.cluster) {
 			return exit.Usagef("%s: %s", address, notFound)
 		}
 		if named && h.Cluster == "" {

@@ -74,7 +74,7 @@ func identifiers[T string | []byte](text T) iter.Seq[T] {
 		start := -1
 		for i := range len(text) {
 			b := text[i]
-			if part := 'a' <= b|0x20 && b|0x20 <= 'z' || '0' <= b && b <= '9' || b == '_'; part == (start >= 0) {
+			if part := ('a' <= b|0x20 && b|0x20 <= 'z') || ('0' <= b && b <= '9') || b == '_'; part == (start >= 0) {
 				continue
 			}
 			if start >= 0 {

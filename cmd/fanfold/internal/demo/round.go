@@ -114,12 +114,12 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 			r.draw(jobs)
 			drawn = now
 		}
-		if !injected && (over || total > 0 && float64(done) >= f.at*float64(total)) {
+		if !injected && (over || (total > 0 && float64(done) >= f.at*float64(total))) {
 			if injected, err = r.inject(ctx, f, f.moment(done, total)); err != nil {
 				return err
 			}
 		}
-		if injected && !f.repaired && (over && f.victim != Freeze || now.Sub(f.injectedAt) >= f.downFor) {
+		if injected && !f.repaired && ((over && f.victim != Freeze) || now.Sub(f.injectedAt) >= f.downFor) {
 			if err := r.repair(f); err != nil {
 				return err
 			}

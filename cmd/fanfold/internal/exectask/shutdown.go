@@ -22,7 +22,7 @@ func WatchShutdown(ctx context.Context) context.Context {
 func EndedByShutdown(task context.Context, end *os.ProcessState) bool {
 	started, watched := task.Value(shutdownKey{}).(<-chan struct{})
 	status, _ := end.Sys().(syscall.WaitStatus)
-	if !watched || status.Signal() != syscall.SIGTERM && end.ExitCode() != 128+int(syscall.SIGTERM) {
+	if !watched || (status.Signal() != syscall.SIGTERM && end.ExitCode() != 128+int(syscall.SIGTERM)) {
 		return false
 	}
 	select {

@@ -85,7 +85,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	if errors.Is(err, exec.ErrWaitDelay) {
 		end.Stderr += "warning: the command left a process running, which was killed; its output may be incomplete\n"
 	}
-	end.canceled = stopped.Load() && ctx.Err() != nil || !stopped.Load() && exectask.EndedByShutdown(ctx, cmd.ProcessState)
+	end.canceled = (stopped.Load() && ctx.Err() != nil) || (!stopped.Load() && exectask.EndedByShutdown(ctx, cmd.ProcessState))
 	if stopped.Load() && !end.canceled {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}

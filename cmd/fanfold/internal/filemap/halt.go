@@ -47,7 +47,7 @@ func ParseHalt(text string) (h Halt, err error) {
 	}
 	when, condition, _ := strings.Cut(text, ",")
 	on, amount, _ := strings.Cut(condition, "=")
-	if when != "now" && when != "soon" || on != "fail" && on != "success" && on != "done" {
+	if (when != "now" && when != "soon") || (on != "fail" && on != "success" && on != "done") {
 		return h, errors.New("expected now or soon, a comma, and fail=N, success=N or done=N, as in now,fail=1")
 	}
 	h.Soon, h.On = when == "soon", on

@@ -42,7 +42,7 @@ func retry(attempts int) sdk.AnyOption {
 
 // sanitizeRune replaces characters other than ASCII letters, digits, '-' and '.' with '_'.
 func sanitizeRune(r rune) rune {
-	if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '-' || r == '.' {
+	if ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9') || r == '-' || r == '.' {
 		return r
 	}
 	return '_'

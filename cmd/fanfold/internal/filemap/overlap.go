@@ -118,7 +118,7 @@ func checkOverwrites(all *inputs) error {
 func sameFile(a, b string) bool {
 	first, err := os.Lstat(a)
 	second, other := os.Lstat(b)
-	return a == b || err == nil && other == nil && os.SameFile(first, second)
+	return a == b || (err == nil && other == nil && os.SameFile(first, second))
 }
 
 // below reports whether path is strictly inside dir.

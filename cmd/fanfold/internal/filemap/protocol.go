@@ -50,7 +50,7 @@ type commandSpec struct {
 func (r *runner) commandSpec() commandSpec {
 	o := commandSpec{Args: r.command.args, Shell: r.command.shell, Lines: !r.in.files, Columns: r.in.columns, Timeout: r.Timeout}
 	newer := o.Columns > 0 || o.Timeout > 0 || r.command.has(func(p placeholder) bool {
-		return p.name == "%" || p.site != nil && p.name != "#" && (!o.Shell || p.site.quote != 0 || p.site.inner != nil || p.site.opaque)
+		return p.name == "%" || (p.site != nil && p.name != "#" && (!o.Shell || p.site.quote != 0 || p.site.inner != nil || p.site.opaque))
 	})
 	for _, in := range r.in.list {
 		newer = newer || in.key != encodeName(in.values[0])

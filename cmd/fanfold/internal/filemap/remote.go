@@ -181,7 +181,7 @@ func (e *remoteExecutor) reopen(ctx context.Context, id string, doc []byte) (key
 	for _, p := range parcels {
 		keys = append(keys, p.Name)
 		// The stamp of release 0.3 is the input's own.
-		if in := e.runner.in.byKey[p.Name]; in != nil && (e.stamp(in) != p.Stamp && p.Stamp != in.listed || e.runner.sharedStale) {
+		if in := e.runner.in.byKey[p.Name]; in != nil && ((e.stamp(in) != p.Stamp && p.Stamp != in.listed) || e.runner.sharedStale) {
 			e.outdated[in] = true
 		}
 	}

@@ -96,7 +96,7 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 	}
 	state := sdk.StateOf(status)
 	unfinished := state != sdk.Success && state != sdk.Canceled
-	if m.Fresh || !m.journal.existed && !unfinished {
+	if m.Fresh || (!m.journal.existed && !unfinished) {
 		return "", m.abandon(ctx, id)
 	}
 	if !m.journal.existed {

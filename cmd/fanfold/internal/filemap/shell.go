@@ -81,10 +81,10 @@ func siteAfter(script string) site {
 				f.word = append(f.word, 'x')
 			}
 			s.indirect = true
-			frames = append(frames, &frame{closer: ')', arithmetic: f.arithmetic && c == '(' || strings.HasPrefix(rest, "(")})
+			frames = append(frames, &frame{closer: ')', arithmetic: (f.arithmetic && c == '(') || strings.HasPrefix(rest, "(")})
 		case c == '$':
 			s.dollar, f.word = rest == "", append(f.word, c)
-			s.indirect = s.indirect || rest != "" && strings.Contains("{['", rest[:1])
+			s.indirect = s.indirect || (rest != "" && strings.Contains("{['", rest[:1]))
 		case f.quote != 0:
 			f.word = append(f.word, c)
 		case c == '#' && len(f.word) == 0 && (i == 0 || !strings.Contains(`'"`, script[i-1:i])):
@@ -95,10 +95,10 @@ func siteAfter(script string) site {
 			i += 2
 		case c == ' ', c == '\t', c == '<', c == '>':
 			f.endWord()
-			heredoc = heredoc || c == '<' && strings.HasPrefix(rest, "<") && !f.arithmetic
+			heredoc = heredoc || (c == '<' && strings.HasPrefix(rest, "<") && !f.arithmetic)
 		case c == ';', c == '|', c == '&', c == '\n':
 			f.words, f.word = nil, nil
-			s.opaque = s.opaque || heredoc && c == '\n'
+			s.opaque = s.opaque || (heredoc && c == '\n')
 		default:
 			f.word = append(f.word, c)
 		}
@@ -108,7 +108,7 @@ func siteAfter(script string) site {
 	s.wordStart = len(f.word) == 0
 	s.opaque = s.opaque || f.arithmetic
 	s.afterName = f.quote != '\'' && variableAtEnd.MatchString(script)
-	if shell.IsScript(f.words) && !(s.wordStart && f.quote == 0) || f.quote != 0 && slices.ContainsFunc(f.words, reparses) {
+	if (shell.IsScript(f.words) && !(s.wordStart && f.quote == 0)) || (f.quote != 0 && slices.ContainsFunc(f.words, reparses)) {
 		inner := siteAfter(string(f.word))
 		s.inner, s.wordStart = &inner, inner.wordStart
 	}

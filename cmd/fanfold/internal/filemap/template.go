@@ -61,7 +61,7 @@ func parseTemplate(args []string, line bool, columns int) template {
 	t := template{args: args, shell: line, columns: columns}
 	for i, arg := range args {
 		// In `sh -c {}` the input is meant to be the script.
-		script := line || shell.IsScript(args[:i]) && placeholderSyntax.FindString(arg) != arg
+		script := line || (shell.IsScript(args[:i]) && placeholderSyntax.FindString(arg) != arg)
 		t.parsed = append(t.parsed, parseArgument(arg, script, columns))
 	}
 	return t

@@ -66,7 +66,7 @@ var plainKey = regexp.MustCompile(`^[\w.,:/@+=-]{1,128}$`)
 // page of two is enough to detect an ambiguity.
 func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
 	switch beginsID := idStart.MatchString(id); {
-	case id == "" || beginsID && len(id) == idLength:
+	case id == "" || (beginsID && len(id) == idLength):
 		return id, nil
 	case !beginsID:
 		return "", notAnID(id, "expected 26 letters and digits")

@@ -130,7 +130,7 @@ func jobSetCmd(a *cli.App) *cobra.Command {
 			if cmd.Flags().Changed("tolerate") {
 				req.Tolerate = &tolerate
 			}
-			if step == "" || req.MaxParallel == nil && req.Tolerate == nil {
+			if step == "" || (req.MaxParallel == nil && req.Tolerate == nil) {
 				return exit.Usagef("--step is required, with --max-parallel or --tolerate")
 			}
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetMap, req)

@@ -64,7 +64,7 @@ func printLogs(ctx context.Context, a *cli.App, client *apiclient.Client, reques
 			}
 		}
 		request.After = page.GetNext()
-		if page.GetMore() || follow && !page.GetEnded() {
+		if page.GetMore() || (follow && !page.GetEnded()) {
 			continue
 		}
 		if n := page.GetDropped(); n > 0 {

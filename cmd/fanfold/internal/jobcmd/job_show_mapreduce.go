@@ -72,7 +72,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
 	for _, p := range r.Phases {
-		if p.Name == "map" || p.Name == "reduce" && p.Step != "" {
+		if p.Name == "map" || (p.Name == "reduce" && p.Step != "") {
 			rows.Add(p.Name+" phase", phaseText(p))
 		}
 	}

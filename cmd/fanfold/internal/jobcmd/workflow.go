@@ -45,7 +45,7 @@ func workflowVersionsCmd(a *cli.App) *cobra.Command {
 					return err
 				}
 				left := pinnedJobs(answer, drained)
-				if drained == "" || left == 0 && !answer.GetPartial() {
+				if drained == "" || (left == 0 && !answer.GetPartial()) {
 					return printVersions(a, answer)
 				}
 				fmt.Fprintf(a.Err, "%d jobs are pinned to version %s\n", left, drained)

@@ -37,7 +37,7 @@ func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 		return nil, exit.With(exit.Corruption, "choose another --data directory", fmt.Errorf("cannot read the node addresses from %s: %w", file, err))
 	}
 	first := nodes[0]
-	if len(nodes) != n || api != "" && api != first.API || raft != "" && raft != first.Raft {
+	if len(nodes) != n || (api != "" && api != first.API) || (raft != "" && raft != first.Raft) {
 		return nil, exit.With(exit.Conflict, "start it with its original flags, or choose another --data directory",
 			fmt.Errorf("%s contains a cluster of %d nodes, whose first node has --api %s --raft %s", dir, len(nodes), first.API, first.Raft))
 	}

@@ -48,8 +48,8 @@ var breaksToSpaces = strings.NewReplacer("\r\n", " ", "\n", " ", "\t", " ")
 // isControl reports whether a terminal interprets r instead of showing it. That includes the
 // bidirectional overrides, which can disguise the end of a name.
 func isControl(r rune) bool {
-	return unicode.IsControl(r) && r != '\n' && r != '\t' || r >= '\u202a' && r <= '\u202e' ||
-		r >= '\u2066' && r <= '\u2069'
+	return (unicode.IsControl(r) && r != '\n' && r != '\t') || (r >= '\u202a' && r <= '\u202e') ||
+		(r >= '\u2066' && r <= '\u2069')
 }
 
 // PlainWriter returns a writer that applies Plain to messages. Each write must consist of whole
@@ -112,7 +112,7 @@ func Document(w io.Writer, doc []byte) []byte {
 func escapeJSON(doc []byte) []byte {
 	// JSON already escapes the characters below space. YAML would read the last three as line
 	// breaks and a byte order mark.
-	needsEscape := func(r rune) bool { return r >= 0x7f && isControl(r) || r == 0x2028 || r == 0x2029 || r == 0xfeff }
+	needsEscape := func(r rune) bool { return (r >= 0x7f && isControl(r)) || r == 0x2028 || r == 0x2029 || r == 0xfeff }
 	if !strings.ContainsFunc(string(doc), needsEscape) {
 		return doc
 	}

@@ -100,7 +100,7 @@ func listNote(s *apiv1.ScheduleStatus) string {
 	if latestRunFailed(s) {
 		note = strings.TrimPrefix(note+"; latest run failed", "; ")
 	}
-	if h == nil || len(s.GetRecent()) == 0 || s.GetRecent()[0].GetOutcome() != "SKIPPED" && s.GetWaitingTickMs() == 0 {
+	if h == nil || len(s.GetRecent()) == 0 || (s.GetRecent()[0].GetOutcome() != "SKIPPED" && s.GetWaitingTickMs() == 0) {
 		return note
 	}
 	held := "blocked by job " + h.GetJob() + ", " + h.GetState()

@@ -55,7 +55,7 @@ stays valid.`,
 		Example: cli.Examples("fanfold webhook source set github --scheme github --secret @secret.txt --task ci.build"),
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if source.Signal == "" || len(args) > 1 && task == "" {
+			if source.Signal == "" || (len(args) > 1 && task == "") {
 				graph, err := a.ReadGraph(task, queue, args[1:])
 				if err != nil {
 					return err

@@ -189,7 +189,7 @@ func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
 	}
 	for path, use := range names.Paths {
 		input := slices.Contains(w.inputs, path)
-		if !input && (use&shell.Redirect != 0 || use == shell.Tested || w.parent != nil && w.parent.Names.Paths[path] != 0) {
+		if !input && (use&shell.Redirect != 0 || use == shell.Tested || (w.parent != nil && w.parent.Names.Paths[path] != 0)) {
 			continue
 		}
 		// Any word may be a program, as after xargs or timeout.
@@ -199,14 +199,14 @@ func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
 			}
 		}
 		info, err := os.Stat(path)
-		if err != nil || info.IsDir() && !input && (use&(shell.Operand|shell.Module) == 0 || w.ignored(path) || w.surrounds(path)) {
+		if err != nil || (info.IsDir() && !input && (use&(shell.Operand|shell.Module) == 0 || w.ignored(path) || w.surrounds(path))) {
 			continue
 		}
 		add(path, w.versions.of(path, info))
 		switch {
 		case use == shell.Module, use.Code() && info.Mode().IsRegular():
 			pinned[name(path)] = pin{path: path}
-		case info.Mode().IsRegular() && use&shell.Redirect == 0 && (names.ReadOnly || input && w.onlyReadsInputs):
+		case info.Mode().IsRegular() && use&shell.Redirect == 0 && (names.ReadOnly || (input && w.onlyReadsInputs)):
 			pinned[name(path)] = pin{path, true, info.Size()}
 		}
 	}

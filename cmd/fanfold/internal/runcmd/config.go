@@ -72,7 +72,7 @@ func resolveSettings(flags *pflag.FlagSet, names []string) ([]Setting, error) {
 	}
 	for _, line := range os.Environ() {
 		variable, value, _ := strings.Cut(line, "=")
-		if variable != fileVariable && !strings.HasPrefix(variable, settingVariable) || value == "" {
+		if (variable != fileVariable && !strings.HasPrefix(variable, settingVariable)) || value == "" {
 			continue
 		}
 		if name := known[variable]; name != "" {

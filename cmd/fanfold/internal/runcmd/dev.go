@@ -156,7 +156,7 @@ func (f devFlags) directory(beforeRemoval func(dir string)) (dir string, cleanUp
 		return "", nil, err
 	}
 	return dir, func(failed error) error {
-		if f.keep || failed != nil && !errors.Is(failed, context.Canceled) {
+		if f.keep || (failed != nil && !errors.Is(failed, context.Canceled)) {
 			return nil
 		}
 		beforeRemoval(dir)

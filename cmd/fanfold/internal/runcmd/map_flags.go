@@ -151,7 +151,7 @@ func ParseJobs(text string, cpus int, remote bool) (int, error) {
 	offset := strings.HasPrefix(text, "+") || strings.HasPrefix(text, "-")
 	n, err := strconv.ParseInt(share, 0, 32)
 	switch {
-	case err != nil || percent && offset:
+	case err != nil || (percent && offset):
 		return 0, errors.New("expected a count, a percentage of the CPUs, +N or -N")
 	case remote && (percent || offset):
 		return 0, errors.New("with --remote it must be a count")

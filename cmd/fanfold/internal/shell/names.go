@@ -116,7 +116,7 @@ func (a *analyzer) variable(name string) string {
 
 // command records a simple command.
 func (a *analyzer) command(args []string) {
-	for len(args) > 1 && (slices.Contains(wrappers, args[0]) && !strings.HasPrefix(args[1], "-") || strings.Contains(args[0], "=")) {
+	for len(args) > 1 && ((slices.Contains(wrappers, args[0]) && !strings.HasPrefix(args[1], "-")) || strings.Contains(args[0], "=")) {
 		if name, value, ok := strings.Cut(args[0], "="); ok { // after env
 			a.assigned[name] = value
 			a.add(value, Quoted)
@@ -196,7 +196,7 @@ func (a *analyzer) module(name string) {
 			path = filepath.Join(a.dirs[len(a.dirs)-1], path)
 		}
 		_, fileErr := os.Stat(path + ".py")
-		if _, mainErr := os.Stat(filepath.Join(path, "__main__.py")); mainErr == nil || fileErr == nil && top != name {
+		if _, mainErr := os.Stat(filepath.Join(path, "__main__.py")); mainErr == nil || (fileErr == nil && top != name) {
 			a.add(filepath.Join(dir, top), Module)
 		}
 	}

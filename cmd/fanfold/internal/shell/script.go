@@ -52,7 +52,7 @@ func (n Names) CheckScripts() (problems []error) {
 		return nil
 	}
 	for path, use := range n.Paths {
-		if use&Program != 0 || use&Script != 0 && strings.HasSuffix(path, "sh") {
+		if use&Program != 0 || (use&Script != 0 && strings.HasSuffix(path, "sh")) {
 			first, text := firstLine(path)
 			if err := checkLineEnd(path, first, text); err != nil {
 				problems = append(problems, err)

@@ -28,7 +28,7 @@ func (c *Config) check(ctx context.Context) error {
 		}
 	}
 	for _, path := range c.Files {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() && !info.IsDir() {
+		if info, err := os.Stat(path); err != nil || (!info.Mode().IsRegular() && !info.IsDir()) {
 			return exit.Usagef("--file %s is not a file or directory", path)
 		}
 	}

@@ -24,7 +24,7 @@ func (s *session) follow(ctx context.Context) error {
 	tracker := progress.Tracker{Result: s.stepResult, Tasks: s.tasks}
 	show, stop := tracker.Follow(ctx, func(bars ...progress.Bar) {
 		s.state.touch()
-		s.display.Show(slices.DeleteFunc(bars, func(b progress.Bar) bool { return b.Total == 0 || b.Label != "map" && b.Label != "reduce" })...)
+		s.display.Show(slices.DeleteFunc(bars, func(b progress.Bar) bool { return b.Total == 0 || (b.Label != "map" && b.Label != "reduce") })...)
 	})
 	defer stop()
 	var last *sdk.JobStatus

@@ -137,7 +137,7 @@ func (s *session) prepare(ctx context.Context) (err error) {
 
 // removeMarker removes the _SUCCESS of an earlier run, which would outlast a failure of this one.
 func (s *session) removeMarker(ctx context.Context) error {
-	if _, err := os.Stat(s.Output); s.Output == "" || err != nil && !strings.Contains(s.Output, "://") {
+	if _, err := os.Stat(s.Output); s.Output == "" || (err != nil && !strings.Contains(s.Output, "://")) {
 		return nil
 	}
 	return streamexport.RemoveSuccess(ctx, s.Output)

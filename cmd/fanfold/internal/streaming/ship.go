@@ -96,7 +96,7 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 		switch {
 		case err != nil, use&shell.Redirect != 0, filepath.IsAbs(path), !utf8.ValidString(path), files[filepath.ToSlash(path)] != "":
 			continue
-		case !filepath.IsLocal(path) && (!declared && !use.Code() || levelsUp(path) > maxDepth):
+		case !filepath.IsLocal(path) && ((!declared && !use.Code()) || levelsUp(path) > maxDepth):
 			continue
 		case !info.Mode().IsRegular() && !(info.IsDir() && (declared || use&shell.Module != 0)):
 			continue

@@ -134,7 +134,7 @@ func diagnose(text []byte) (at int, cause string) {
 
 // wordAround returns the word of ASCII letters around an offset, and where it begins.
 func wordAround(text []byte, at int) (start int, word string) {
-	letter := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' }
+	letter := func(c byte) bool { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' }
 	start, end := at, at
 	for start > 0 && letter(text[start-1]) {
 		start--

@@ -66,7 +66,7 @@ func TestFulfill_ChargesOnceOrNotAtAll(t *testing.T) {
 		return sdktest.Scenario[bool]{
 			Options: []sdktest.Option{sdktest.Register(h.Bindings()...)},
 			Check: func(_ bool, err error) error {
-				if n := len(bank.charges); err == nil && n != 1 || err != nil && n != 0 {
+				if n := len(bank.charges); (err == nil && n != 1) || (err != nil && n != 0) {
 					return fmt.Errorf("%d charges, job error: %v", n, err)
 				}
 				return nil

@@ -58,7 +58,7 @@ func (s *Set) VerifyNode(shown []*x509.Certificate, id string) error {
 	if err := s.Verify(shown, nil); err != nil {
 		return err
 	}
-	if who := Of(shown[0]); who.Role != Node || id != "" && who.Name != id {
+	if who := Of(shown[0]); who.Role != Node || (id != "" && who.Name != id) {
 		if id == "" {
 			return fmt.Errorf("the peer is %s, not a node", who)
 		}

@@ -43,7 +43,7 @@ func Of(cert *x509.Certificate) (who Identity) {
 			continue
 		}
 		name := strings.TrimPrefix(u.Path, "/")
-		if who.Role != "" || u.Host != Node && u.Host != Client || name == "" || strings.Contains(name, "/") {
+		if who.Role != "" || (u.Host != Node && u.Host != Client) || name == "" || strings.Contains(name, "/") {
 			return Identity{}
 		}
 		who = Identity{u.Host, name}

@@ -74,7 +74,7 @@ func isTextForm(name string) bool { return name == "string" || name == "bytes" |
 
 // ReadsAs reports whether the bytes of one short form mean the same in another.
 func ReadsAs(stored, wanted string) bool {
-	return stored == wanted || isTextForm(stored) && isTextForm(wanted) || stored == "float32" && wanted == "float64"
+	return stored == wanted || (isTextForm(stored) && isTextForm(wanted)) || (stored == "float32" && wanted == "float64")
 }
 
 // ShownType returns a KeyType, ValueType or schema for a message.

@@ -180,7 +180,7 @@ func (d Destination) withdrawUploads(ctx context.Context, scope claim.Scope, thr
 	bucket, ok := d.Store.(store.Withdrawer)
 	// Two calls of Write may write the same table at once.
 	isOfProcess := func(intent claim.Intent) bool { return intent.Job == "" }
-	if !ok || len(threats) == 0 || d.Turn == "" && slices.ContainsFunc(threats, isOfProcess) {
+	if !ok || len(threats) == 0 || (d.Turn == "" && slices.ContainsFunc(threats, isOfProcess)) {
 		return nil
 	}
 	optional, cancel := context.WithTimeout(ctx, optionalTimeout)

@@ -56,7 +56,7 @@ var Compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
 // extension.
 func (l Layout) Replaces(extension string) bool {
 	other := Layout(strings.TrimPrefix(extension, "."))
-	return other == l || Compressors[l] != nil && (other == AsLines || Compressors[other] != nil)
+	return other == l || (Compressors[l] != nil && (other == AsLines || Compressors[other] != nil))
 }
 
 // rowFunc is a format.Writer for a format without a footer.
@@ -206,7 +206,7 @@ func TextOf(t reflect.Type) func(reflect.Value) (string, error) {
 	}
 	return func(v reflect.Value) (text string, err error) {
 		doc, err := json.Marshal(v.Addr().Interface())
-		if err != nil || doc[0] != '"' && doc[0] != 'n' {
+		if err != nil || (doc[0] != '"' && doc[0] != 'n') {
 			return string(doc), err
 		}
 		// Unquote a JSON string, and turn null into an empty cell.

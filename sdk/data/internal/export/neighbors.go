@@ -55,7 +55,7 @@ var ErrOtherColumns = errors.New("is of an export with other directory columns, 
 func (d Destination) CheckColumns(ctx context.Context, by []string) error {
 	seen := 0
 	for e, err := range d.dataSet(ctx) {
-		if seen++; err != nil || len(by) == 0 && seen > maxNeighbors {
+		if seen++; err != nil || (len(by) == 0 && seen > maxNeighbors) {
 			return err
 		}
 		dir, extension := SplitPart(e.Name)

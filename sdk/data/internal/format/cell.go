@@ -68,9 +68,9 @@ func withShortcut(t reflect.Type, general Cell) Cell {
 
 func compileCell(t reflect.Type) Cell {
 	set := setterOf(t)
-	if t.Kind() == reflect.String || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.String && !unmarshals(t.Elem()) {
+	if t.Kind() == reflect.String || (t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.String && !unmarshals(t.Elem())) {
 		return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
-			if !quoted && (len(text) == 0 || d.Null != nil && slices.Contains(d.Null, view(text))) {
+			if !quoted && (len(text) == 0 || (d.Null != nil && slices.Contains(d.Null, view(text)))) {
 				return nil
 			}
 			return set(d, text, to)
@@ -107,7 +107,7 @@ func (d *Decoder) isNull(text string, t reflect.Type) bool {
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
-		return t == timeType || t.Kind() != reflect.Interface && !unmarshals(t)
+		return t == timeType || (t.Kind() != reflect.Interface && !unmarshals(t))
 	}
 	return false
 }

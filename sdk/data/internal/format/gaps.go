@@ -69,5 +69,5 @@ func (d *Decoder) FindGaps(doc []byte, t reflect.Type) (hasNull bool) {
 	before := d.nullElements
 	_ = d.document(doc, jsonOf(t), reflect.New(t).UnsafePointer()) // the other decoder decides what is valid
 	isNull := at(doc, skipSpace(doc, 0)) == 'n'
-	return d.nullElements != before || isNull && NeedsValue(t)
+	return d.nullElements != before || (isNull && NeedsValue(t))
 }

@@ -47,7 +47,7 @@ func TestJSON_AgreesWithTheStandardLibrary(t *testing.T) {
 		if mismatch, ok := wantErr.(*json.UnmarshalTypeError); ok && err == nil && len(mismatch.Value) > len("number") {
 			continue // a whole number with a point or an exponent
 		}
-		if (err == nil) != (wantErr == nil) || err == nil && !reflect.DeepEqual(got, want) {
+		if (err == nil) != (wantErr == nil) || (err == nil && !reflect.DeepEqual(got, want)) {
 			t.Fatalf("%s\ngot  %+v, %v\nwant %+v, %v", doc, got, err, want, wantErr)
 		}
 		if err == nil {

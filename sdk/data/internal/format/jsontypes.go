@@ -85,7 +85,7 @@ func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, erro
 			candidates = s.all
 		}
 		f, exact := match(candidates, view(name))
-		if f == nil || !exact && seen&f.bit != 0 {
+		if f == nil || (!exact && seen&f.bit != 0) {
 			return d.skip(i)
 		}
 		if exact {

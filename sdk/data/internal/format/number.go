@@ -48,7 +48,7 @@ func (n *number) set(text []byte, to unsafe.Pointer) error {
 		return n.setFloat(text, to)
 	}
 	negative := len(text) > 0 && text[0] == '-'
-	if negative || len(text) > 0 && text[0] == '+' {
+	if negative || (len(text) > 0 && text[0] == '+') {
 		text = text[1:]
 	}
 	u, ok := digits(text)
@@ -60,7 +60,7 @@ func (n *number) set(text []byte, to unsafe.Pointer) error {
 	}
 	switch {
 	case !negative && u <= n.largest:
-	case negative && (u == 0 || n.signed && u <= n.largest+1):
+	case negative && (u == 0 || (n.signed && u <= n.largest+1)):
 		u = -u
 	default:
 		return errRange
@@ -149,7 +149,7 @@ func wholeNumber(text string) (uint64, error) {
 // withPoint rewrites 1.234,5 as 1234.5. It fails if a point does not group thousands.
 func withPoint(to, text []byte) (_ []byte, ok bool) {
 	whole, fraction, comma := bytes.Cut(text, []byte{','})
-	if bytes.IndexByte(whole, '.') >= 0 && !groupsThousands(whole) || bytes.IndexByte(fraction, '.') >= 0 {
+	if (bytes.IndexByte(whole, '.') >= 0 && !groupsThousands(whole)) || bytes.IndexByte(fraction, '.') >= 0 {
 		return to, false
 	}
 	for _, c := range whole {
@@ -167,7 +167,7 @@ func withPoint(to, text []byte) (_ []byte, ok bool) {
 func groupsThousands(text []byte) bool {
 	groups := bytes.Split(bytes.TrimLeft(text, "+-"), []byte{'.'})
 	for i, group := range groups {
-		if _, ok := digits(group); !ok || len(group) > 3 || i > 0 && len(group) < 3 || i == 0 && group[0] == '0' {
+		if _, ok := digits(group); !ok || len(group) > 3 || (i > 0 && len(group) < 3) || (i == 0 && group[0] == '0') {
 			return false
 		}
 	}

@@ -68,7 +68,7 @@ func appendEscaped(to []byte, text string) []byte {
 	const hex = "0123456789ABCDEF"
 	for i := range len(text) {
 		c := text[i]
-		keep := c >= utf8.RuneSelf || c == '-' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+		keep := c >= utf8.RuneSelf || c == '-' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 		switch {
 		case c == '.', c == '_': // at either end they can hide a name, or spell hiveNull
 			keep = i > 0 && i < len(text)-1

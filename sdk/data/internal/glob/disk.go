@@ -144,7 +144,7 @@ func (w *walker) tree(root string, pattern []string) error {
 		return err
 	}
 	for i := 0; i < len(links); i++ {
-		if info, err := os.Stat(links[i]); absent(err) || err == nil && !info.IsDir() {
+		if info, err := os.Stat(links[i]); absent(err) || (err == nil && !info.IsDir()) {
 			continue
 		}
 		target, err := realPath(links[i])

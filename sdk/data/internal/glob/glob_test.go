@@ -71,7 +71,7 @@ func TestPatterns_SelectWhatBashSelects(t *testing.T) {
 			pattern += items[random.IntN(len(items))]
 		}
 		// A shell does not look into directories that are named, and a bucket has no root or "//".
-		if info, err := os.Stat(pattern); err == nil && info.IsDir() || strings.HasSuffix(pattern, "/") {
+		if info, err := os.Stat(pattern); (err == nil && info.IsDir()) || strings.HasSuffix(pattern, "/") {
 			continue
 		}
 		if all, _ := expand(pattern); slices.ContainsFunc(all, func(p string) bool {

@@ -61,7 +61,7 @@ func SystemFile(pattern, path string) bool {
 		return false
 	}
 	last := pattern[strings.LastIndexByte(pattern, '/')+1:]
-	return strings.Trim(last, "*.") == "" || !strings.ContainsAny(last, special) && last != name
+	return strings.Trim(last, "*.") == "" || (!strings.ContainsAny(last, special) && last != name)
 }
 
 // Hadoop, Spark and Hive write marker files with these names next to their output. Other names that
@@ -108,14 +108,14 @@ func matchPath(pattern []string, path string) bool {
 	reached[0] = true
 	for name := range strings.SplitSeq(path, "/") {
 		for i, element := range pattern {
-			reached[i+1] = reached[i+1] || reached[i] && element == "**"
+			reached[i+1] = reached[i+1] || (reached[i] && element == "**")
 		}
 		reached[len(pattern)] = false
 		for i, element := range slices.Backward(pattern) {
 			if element == "**" {
 				reached[i] = reached[i] && !hidden(element, name)
 			} else {
-				reached[i+1] = reached[i+1] || reached[i] && matchName(element, name)
+				reached[i+1] = reached[i+1] || (reached[i] && matchName(element, name))
 				reached[i] = false
 			}
 		}
@@ -210,7 +210,7 @@ func matchSet(pattern string, r rune) (width int, ok bool) {
 		}
 		if rest, isClass := strings.CutPrefix(pattern[i:], "[:"); isClass {
 			if class, _, closed := strings.Cut(rest, ":]"); closed {
-				ok = ok || classes[class] != nil && classes[class](r)
+				ok = ok || (classes[class] != nil && classes[class](r))
 				i += len(class) + len("[::]")
 				continue
 			}
@@ -222,7 +222,7 @@ func matchSet(pattern string, r rune) (width int, ok bool) {
 			high, size = literalRune(pattern[i+1:])
 			i += 1 + size
 		}
-		ok = ok || low <= r && r <= high
+		ok = ok || (low <= r && r <= high)
 	}
 	return 0, false
 }

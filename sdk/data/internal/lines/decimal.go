@@ -30,7 +30,7 @@ func ParseDecimal(text []byte) (Decimal, bool) {
 // its terms.
 func ParseSum(text []byte) (d Decimal, ok bool) {
 	negative := len(text) > 0 && text[0] == '-'
-	if negative || len(text) > 0 && text[0] == '+' {
+	if negative || (len(text) > 0 && text[0] == '+') {
 		text = text[1:]
 	}
 	whole := text[:digits(text)]

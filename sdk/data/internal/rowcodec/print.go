@@ -81,7 +81,7 @@ func (n *Type) cells(to []string, s *source, flatten bool, depth int) []string {
 
 // Cell returns a JSON document as a cell: a string without its quotes, and null as nothing.
 func Cell(doc []byte) (text string, err error) {
-	if len(doc) == 0 || doc[0] != '"' && doc[0] != 'n' {
+	if len(doc) == 0 || (doc[0] != '"' && doc[0] != 'n') {
 		return string(doc), nil
 	}
 	err = (&format.Decoder{RawStrings: true}).JSON(doc, &text)

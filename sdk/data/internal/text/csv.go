@@ -192,7 +192,7 @@ func (c *CSV) Next() (bool, error) {
 		switch n := c.row.cells(); {
 		case len(c.raw) == 0:
 		case n == 1 && len(c.names) > 1 && c.row.blank():
-		case (n > 1 && !c.Decoder.KeepBlankRows || c.Decoder.SkipBlankRows) && c.row.blank():
+		case ((n > 1 && !c.Decoder.KeepBlankRows) || c.Decoder.SkipBlankRows) && c.row.blank():
 			c.Decoder.LinesIgnored++
 		case len(c.names) > 1 && bytes.Equal(bytes.TrimPrefix(c.raw, []byte(utf8BOM)), c.header):
 		default:

@@ -277,7 +277,7 @@ func (r *row) blank() bool {
 
 // equalLines reports whether each line of the row has as many delimiters as a whole row.
 func (r *row) equalLines() bool {
-	for line := range bytes.FieldsFuncSeq(r.text, func(c rune) bool { return c == '\n' || c == '\r' && r.cr }) {
+	for line := range bytes.FieldsFuncSeq(r.text, func(c rune) bool { return c == '\n' || (c == '\r' && r.cr) }) {
 		if bytes.Count(line, []byte{r.delimiter}) != r.cells()-1 {
 			return false
 		}

@@ -87,7 +87,7 @@ func expect[T any](t *testing.T, name, content string, o format.Options, want st
 	t.Helper()
 	for _, size := range []int64{1, 5, 1000} {
 		all, err := readAll[T](memory{name, content}, o, size)
-		if got := fmt.Sprint(all, " ", err); !strings.Contains(got, want) || err != nil && strings.HasPrefix(want, "[") && strings.HasSuffix(want, "]") {
+		if got := fmt.Sprint(all, " ", err); !strings.Contains(got, want) || (err != nil && strings.HasPrefix(want, "[") && strings.HasSuffix(want, "]")) {
 			t.Errorf("%q in splits of %d: got %q, want %q", content, size, got, want)
 		}
 	}
@@ -209,7 +209,7 @@ func TestLongLine_CostsItsSizeOnce(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		all, err := readAll[string](size, format.Options{}, 8<<20)
 		runtime.ReadMemStats(&after)
-		if size > maxLine && err != errTooLong || size < maxLine && (len(all) != 1 || len(all[0]) != int(size)) {
+		if (size > maxLine && err != errTooLong) || (size < maxLine && (len(all) != 1 || len(all[0]) != int(size))) {
 			t.Errorf("%d bytes: %d lines, %v", size, len(all), err)
 		}
 		if used := after.TotalAlloc - before.TotalAlloc; used > budget {

@@ -40,7 +40,7 @@ func (r toolRow) matches(want map[string]string) bool {
 }
 
 func same[T any](got *T, text string, want any) bool {
-	return got == nil && text == "" || got != nil && text != "" && fmt.Sprint(*got) == fmt.Sprint(want)
+	return (got == nil && text == "") || (got != nil && text != "" && fmt.Sprint(*got) == fmt.Sprint(want))
 }
 
 func checkTables(t *testing.T, dir string) {
