@@ -336,9 +336,11 @@ func (e *Engine) storeSilence(now time.Duration) {
 	var silent, heard []*session
 	counting := false
 	for _, sess := range e.sessions.byID {
-		switch overdue := sess.overdue(now); {
+		overdue := sess.overdue(now)
+		isBack := sess.stream != nil && !overdue && !sess.forgiven
+		switch {
 		case sess.closing:
-		case sess.away && sess.stream != nil && !overdue && !sess.forgiven:
+		case sess.away && isBack:
 			heard = append(heard, sess)
 		case sess.away && sess.forgiven, !sess.away && overdue:
 			silent = append(silent, sess)

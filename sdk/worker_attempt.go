@@ -226,7 +226,8 @@ func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
 	wanted := func() bool {
 		draining := errors.Is(context.Cause(a.ctx), ErrDraining) && a.session.life.Err() == nil
-		return !a.interrupted() || (draining && !a.reported.Load() && !a.leaseLost.Load())
+		holdsLease := func() bool { return !a.reported.Load() && !a.leaseLost.Load() }
+		return !a.interrupted() || (draining && holdsLease())
 	}
 	for {
 		value, err := a.session.worker.client.valueWhile(ctx, result, true, wanted)

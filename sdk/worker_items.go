@@ -222,7 +222,8 @@ func (b *itemBatch) flush() {
 // held lists the leases for which no report has been queued. Precondition: mu is held.
 func (b *itemBatch) held() (all []*apiv1.Fence) {
 	for i := b.at - len(b.results); i < b.end; i++ {
-		if !b.lost[i] && !(i == b.at && b.current != nil && b.current.reported.Load()) {
+		isCurrent := i == b.at && b.current != nil
+		if !b.lost[i] && !(isCurrent && b.current.reported.Load()) {
 			all = append(all, b.fence(i).proto())
 		}
 	}

@@ -280,7 +280,8 @@ func (s *session) resume(w *journalWrite) {
 // isOver reports whether the attempt of an acknowledged write has ended. Precondition: mu is held.
 func (s *session) isOver(w *journalWrite) bool {
 	a := w.attempt
-	return (w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil)) || a.leaseLost.Load() || s.running[a.fence] != a
+	endedByWrite := w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil)
+	return endedByWrite || a.leaseLost.Load() || s.running[a.fence] != a
 }
 
 // suspend turns prefetching off until a measurement finds short tasks again, and halves it for an

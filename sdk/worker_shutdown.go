@@ -130,7 +130,8 @@ func (s *session) keepsNoLease() bool {
 
 // keepsLease reports whether a shutdown must not release the attempt. Precondition: mu is held.
 func (a *attempt) keepsLease() bool {
-	return a.session.marksOverlap && (a.exclusive() || a.msg.AtMostOnce) && !a.leaseLost.Load()
+	mustNotOverlap := a.session.marksOverlap && (a.exclusive() || a.msg.AtMostOnce)
+	return mustNotOverlap && !a.leaseLost.Load()
 }
 
 // holdsOnlyUnstarted reports whether the leader has the outcome of every attempt that has started.

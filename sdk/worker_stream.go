@@ -295,7 +295,8 @@ func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
 	over = stability.Stable()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	pause := over != nil && len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero() && !s.holdsLease()
+	allAnswered := len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero()
+	pause := over != nil && allAnswered && !s.holdsLease()
 	if pause != s.beatsPaused {
 		s.beatsPaused = pause
 		s.renew(time.Now())

@@ -98,7 +98,8 @@ func Supersede(t *txn.Tx, old *job.Job, by record.JobID) {
 	s := currentSubmission(t)
 	for _, id := range batchesOf(old) {
 		b, key := loadBatch(t, id), keyMember(id, old.ID)
-		if b != nil && b.ending == 0 && !b.state.Ended() && t.Get(key) != nil && len(s.inherited) < otherBatchesMax {
+		isOpen := b != nil && b.ending == 0 && !b.state.Ended()
+		if isOpen && t.Get(key) != nil && len(s.inherited) < otherBatchesMax {
 			t.Del(key)
 			s.successor, s.inherited = by, append(s.inherited, id)
 		}

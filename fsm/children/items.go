@@ -77,7 +77,8 @@ func FireMany(t *txn.Tx, ref record.TaskRef) {
 // item is left.
 func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || (m.Next < m.Total && m.Live < maxLive && MayStart(t, j, m.Live)) {
+	mayStartNext := func() bool { return m.Next < m.Total && m.Live < maxLive && MayStart(t, j, m.Live) }
+	for len(m.deferred) > 0 || mayStartNext() {
 		if t.Spent() {
 			workflow.AdvanceChildren(t, ref)
 			return
@@ -95,7 +96,7 @@ func advance(t *txn.Tx, j *job.Job, ref record.TaskRef, m *Many) {
 			failStep(t, j, ref.Step, err.Error())
 			return
 		}
-		m = ManyOf(t, ref)
+		m = ManyOf(t, ref) // a child that has ended at once may have ended the step
 		if m == nil || m.Over || (t.Since(meta.VersionFamily) && !waits(j, ref.Step)) {
 			return
 		}

@@ -120,7 +120,8 @@ func onlyWaits(t *txn.Tx, j *job.Job, q *dispatch.Queue) bool {
 		if g == nil {
 			continue
 		}
-		if g.Held > 0 || (sp.Queue != q.ID && (g.Waiting() > 0 || g.Live > g.Retry)) {
+		runnable := g.Waiting() > 0 || g.Live > g.Retry
+		if g.Held > 0 || (sp.Queue != q.ID && runnable) {
 			return false
 		}
 	}
@@ -137,7 +138,8 @@ func exemptFromPurge(t *txn.Tx, j *job.Job) bool {
 	for i := range j.Steps {
 		state := j.Steps[i].State
 		s := j.Plan.Steps[i].Step
-		if state == record.TaskRetry || state == record.TaskScheduled || (state == record.TaskWaiting && (s.Child() || s.Function())) {
+		mayAwaitChild := state == record.TaskWaiting && (s.Child() || s.Function())
+		if state == record.TaskRetry || state == record.TaskScheduled || mayAwaitChild {
 			return true
 		}
 		if g := t.GroupOf(j, j.Ref(uint32(i))); g != nil && g.Retry > 0 {

@@ -165,7 +165,8 @@ func purgeOldest(t *txn.Tx, q *dispatch.Queue, s record.JobState, k *dispatch.Re
 			}
 			j := t.Job(r.id)
 			k.From = r.endedMS
-			if j == nil || (t.Since(meta.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS)) {
+			matches := j != nil && j.State == s && j.FinishedMS == r.endedMS
+			if j == nil || (t.Since(meta.VersionEndOnce) && !matches) {
 				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // a stale entry, left by a job that ended twice
 				t.Retired++
 				continue
@@ -284,7 +285,8 @@ const maxTies = 100
 // setDescendantsAside sets the needed jobs aside that ended at the same time as j, and reports whether
 // there were any. The child whose failure has ended j is one of them, and comes after it in the index.
 func setDescendantsAside(t *txn.Tx, q *dispatch.Queue, k *dispatch.Retention, j *job.Job) (found bool) {
-	if g := j.Plan.Graph; j.State == record.JobSuccess || (!g.Parental() && len(g.FunctionSteps()) == 0) || !t.Since(meta.VersionStableIDs) {
+	mayHaveChildren := j.Plan.Graph.Parental() || len(j.Plan.Graph.FunctionSteps()) > 0
+	if j.State == record.JobSuccess || !mayHaveChildren || !t.Since(meta.VersionStableIDs) {
 		return false
 	}
 	var ties []record.JobID
@@ -295,7 +297,9 @@ func setDescendantsAside(t *txn.Tx, q *dispatch.Queue, k *dispatch.Retention, j 
 	})
 	t.Spend(txn.KeyCost * len(ties))
 	for _, id := range ties {
-		if c := t.Job(id); c != nil && c.State == j.State && c.FinishedMS == j.FinishedMS && manage.StillNeeded(t, c) {
+		c := t.Job(id)
+		endedWithIt := c != nil && c.State == j.State && c.FinishedMS == j.FinishedMS
+		if endedWithIt && manage.StillNeeded(t, c) {
 			setAside(t, q, k, c)
 			found = true
 		}

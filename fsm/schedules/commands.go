@@ -176,7 +176,9 @@ const nowToleranceMS = 60_000
 // often than the interval would never get a run.
 func keepStart(t *txn.Tx, s, old *schedule) {
 	near := s.startMS > t.Wall-nowToleranceMS && s.startMS < t.Wall+nowToleranceMS
-	if t.Since(meta.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
+	sameTimes := s.everyMS == old.everyMS && s.cron == old.cron
+	movesPhase := near && old.startMS <= t.Wall && sameTimes
+	if t.Since(meta.VersionScheduleEdits) && movesPhase {
 		s.startMS = old.startMS
 	}
 }
@@ -184,7 +186,11 @@ func keepStart(t *txn.Tx, s, old *schedule) {
 // fireJittered fires a run whose time has come but that is still delayed by jitter, before the
 // schedule's times are changed.
 func fireJittered(t *txn.Tx, old *schedule, a *progress) {
-	if t.Since(meta.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= clock(t, old) && a.due > clock(t, old) && a.due != held {
+	if !t.Since(meta.VersionScheduleEdits) || a.paused || a.next == 0 {
+		return
+	}
+	inJitter := a.next <= clock(t, old) && a.due > clock(t, old)
+	if inJitter && a.due != held {
 		disarm(t, a)
 		FireTick(t, a.id)
 	}

@@ -67,7 +67,8 @@ func cancelRunning(t *txn.Tx, s *schedule, a *progress) bool {
 			}
 			j := t.Job(id)
 			// A compensation job belongs to a schedule only if it was retried after its saga was purged.
-			if j == nil || (j.State.Ended() && !j.HasRetriedMembers(t)) || len(j.Opts.UndoOf) > 0 {
+			isOver := j == nil || (j.State.Ended() && !j.HasRetriedMembers(t))
+			if isOver || len(j.Opts.UndoOf) > 0 {
 				continue
 			}
 			if canceled == cancelMax || (canceled > 0 && t.Spent()) {

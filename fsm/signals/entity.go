@@ -62,7 +62,10 @@ func JobEnded(t *txn.Tx, j *job.Job) {
 	direct := setAsideDirect(t, j, in)
 	// Start no successor if the job consumed no signal and received none beyond those it started
 	// with: the successor would do the same, forever.
-	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) && !onlyLateSignals(t, j, in) {
+	n := in.count()
+	isFinishedEntity := j.State == record.JobSuccess && j.Opts.Unique != nil
+	hasNewWork := n > 0 && (consumed || n != in.inherited)
+	if isFinishedEntity && hasNewWork && !onlyLateSignals(t, j, in) {
 		startNext(t, j, in)
 	}
 	if direct.count() > 0 {

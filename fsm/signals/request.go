@@ -201,7 +201,8 @@ func Reply(t *txn.Tx, j *job.Job, replies []*fsmpb.Reply) {
 		id := record.KeyHash(r.Request)
 		q := loadRequest(t, id)
 		// A retry of the job can answer a request that the failure has left unanswered.
-		if q == nil || (q.place == 0 && q.State != RequestUnanswered) || !descends(t, j, q.Job) {
+		answerable := q != nil && (q.place != 0 || q.State == RequestUnanswered)
+		if !answerable || !descends(t, j, q.Job) {
 			continue
 		}
 		unlist(t, q)

@@ -25,10 +25,11 @@ func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList,
 	for n := h.Count; n > 0 && left > 0; n-- {
 		t.Spend(txn.KeyCost)
 		e := job.ReadEntry(t, ref, n)
-		if e.Undoable || h.Runs(n) {
-			left--
+		if !e.Undoable && !h.Runs(n) {
+			continue
 		}
-		if (!e.Undoable && !h.Runs(n)) || (e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e)) {
+		left--
+		if e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)

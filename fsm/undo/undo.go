@@ -274,7 +274,8 @@ func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 			continue
 		}
 		workflow.MarkCompensated(t, j, u, uint32(n))
-		u.Reverted = u.Reverted || (u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally)
+		revertsJob := u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
+		u.Reverted = u.Reverted || revertsJob
 	}
 	u.State = job.CompensationDone
 	if u.Partial {
@@ -334,6 +335,7 @@ func JobReopened(t *txn.Tx, j *job.Job) {
 		return
 	}
 	u := job.ReadCompensation(t, id)
+	// The record may belong to a later compensation job than the one that is retried.
 	if u == nil || (state == job.CompensationRunning && u.By != j.ID && t.Since(meta.VersionNestedSagas)) {
 		return
 	}

@@ -137,7 +137,10 @@ func heldForAnother(t *txn.Tx, k *uniqueKey, u *fsmpb.Unique) bool {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return holder != nil && (len(holder.Opts.UndoOf) > 0 || (replaces && holder.Derived()))
+	if holder == nil {
+		return false
+	}
+	return len(holder.Opts.UndoOf) > 0 || (replaces && holder.Derived())
 }
 
 // deduplicated answers a submission with the existing job that has the given ID.
@@ -186,7 +189,9 @@ func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn
 	case !k.Next.IsZero():
 		return txn.FromWebhook
 	}
-	if holder := t.Job(k.Holder); k.draining || k.started || holder == nil || holder.State.Ended() {
+	holder := t.Job(k.Holder)
+	holderIsOver := holder == nil || holder.State.Ended()
+	if k.draining || k.started || holderIsOver { // the submission replaces no unfinished job
 		return from
 	}
 	return txn.FromWebhook

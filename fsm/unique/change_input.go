@@ -19,7 +19,8 @@ import (
 // Additional refusals: EXISTS (another job holds the new key), CONFLICT (the key cannot be moved).
 func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	j := t.Lookup(c.Job)
-	if j == nil || j.State.Ended() || c.Step != "" || !j.Opts.Unique.GetDerived() || !t.Since(meta.VersionQueueRules) {
+	changesJobInput := j != nil && !j.State.Ended() && c.Step == ""
+	if !changesJobInput || !j.Opts.Unique.GetDerived() || !t.Since(meta.VersionQueueRules) {
 		return manage.ChangeInput(t, c)
 	}
 	from, u := hashOf(j), proto.CloneOf(j.Opts.Unique)
@@ -44,7 +45,8 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	}
 	a := manage.ChangeInput(t, c)
 	k = readKey(t, from)
-	if a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
+	stillHolds := !j.State.Ended() && k != nil && k.Holder == j.ID
+	if a.Refusal != nil || to == from || !stillHolds {
 		return a
 	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(u)
@@ -77,7 +79,8 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer 
 		return retry()
 	}
 	j := t.Lookup(c.Job)
-	if j == nil || j.Active(t) || !j.Opts.Unique.GetDerived() || !derivedFrom(j.Opts.Unique, j.InputOf(t, j.ID)) {
+	isIdle := j != nil && !j.Active(t)
+	if !isIdle || !j.Opts.Unique.GetDerived() || !derivedFrom(j.Opts.Unique, j.InputOf(t, j.ID)) {
 		return retry()
 	}
 	if k := readKey(t, hashOf(j)); k != nil && k.Holder == j.ID { // as a throttle key is, for its period

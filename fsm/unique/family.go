@@ -121,7 +121,8 @@ func busyBelow(t *txn.Tx, h record.KeyHash, k *uniqueKey, due int64) bool {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return compensations(t, h) > 0 || (holder != nil && len(stoppingBelow(t, holder)) > 0) || cancelingItems(t, k.Holder, due)
+	isStopping := func() bool { return holder != nil && len(stoppingBelow(t, holder)) > 0 }
+	return compensations(t, h) > 0 || isStopping() || cancelingItems(t, k.Holder, due)
 }
 
 // maxTimersExamined limits the timers that cancelingItems reads.

@@ -188,8 +188,8 @@ func reacquire(t *txn.Tx, j *job.Job, started bool) {
 
 // mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
 func mayWait(t *txn.Tx, u *fsmpb.Unique) bool {
-	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
-		(u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(meta.VersionSettled))
+	replaces := u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE
+	return u.Mode == fsmpb.Unique_KEEP_LATEST || (replaces && t.Since(meta.VersionSettled))
 }
 
 // JobEnded releases the key of a job that has ended. If the job may need compensation, has retried
@@ -203,7 +203,8 @@ func JobEnded(t *txn.Tx, j *job.Job) {
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
 		waiterLeft(t, h, k)
-	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t) || locks(u, k):
+	case k.Holder != j.ID || k.draining: // the job has nothing to release
+	case j.HasRetriedMembers(t) || locks(u, k): // JobSettled releases the key
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(meta.VersionSettled):
 		release(t, h, k)
 	}
@@ -216,7 +217,9 @@ func JobSettled(t *txn.Tx, j *job.Job, canceling CancelCheck) {
 		return
 	}
 	h := hashOf(j)
-	if k := readKey(t, h); k != nil && k.Holder == j.ID && !k.draining && !beginDraining(t, j, h, k, canceling) {
+	k := readKey(t, h)
+	holds := k != nil && k.Holder == j.ID && !k.draining
+	if holds && !beginDraining(t, j, h, k, canceling) {
 		release(t, h, k)
 	}
 }
@@ -246,7 +249,8 @@ func PeriodOver(t *txn.Tx, h record.KeyHash, canceling CancelCheck) {
 	if k := readKey(t, h); k != nil {
 		due := k.until
 		k.until = 0 // the timer has just fired, so there is none to clear
-		if k.draining && (stillDraining(t, k) || busyBelow(t, h, k, due) || awaitsCancellation(t, h, k, canceling)) {
+		isInUse := func() bool { return stillDraining(t, k) || busyBelow(t, h, k, due) }
+		if k.draining && (isInUse() || awaitsCancellation(t, h, k, canceling)) {
 			recheckDraining(t, h, k)
 			return
 		}
@@ -279,8 +283,10 @@ func beginDraining(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey, cancel
 	case locks(u, k):
 		stopping = stoppingBelow(t, j)
 		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
-		busy = (g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1)) ||
-			((g.Parental() || j.Derived()) && compensations(t, h) > 0)
+		isCanceling := g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1)
+		hasFamily := g.Parental() || j.Derived()
+		busy = isCanceling || (hasFamily && compensations(t, h) > 0)
+	// The next job must not overlap with one that it replaces, unless that has never started.
 	case t.Since(meta.VersionQueueRules) && mayWait(t, u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
 		stopping = manage.StoppingJobs(t, j.ID)
 	}
@@ -329,5 +335,8 @@ func HeldByOlder(t *txn.Tx, j *job.Job) bool {
 		return false
 	}
 	holder := t.Job(k.Holder)
-	return holder == nil || holder.CreatedMS < j.CreatedMS || (holder.CreatedMS == j.CreatedMS && holder.Round > 0)
+	if holder == nil {
+		return true
+	}
+	return holder.CreatedMS < j.CreatedMS || (holder.CreatedMS == j.CreatedMS && holder.Round > 0)
 }

@@ -131,7 +131,9 @@ type reader interface{ Get(key []byte) []byte }
 // different keys for equal values. New jobs never acquire one: they are deduplicated against its
 // holder or replace it.
 func findKey(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
-	if u.ByValue != "" && u.ByValue != u.Key && !queues(u) && u.SharedScope == "" && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
+	hasOldForm := u.ByValue != "" && u.ByValue != u.Key
+	isPlain := !queues(u) && u.SharedScope == ""
+	if hasOldForm && isPlain && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
 		old := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: u.Mode, Derived: u.Derived, Key: u.Key})
 		if k := readKey(r, old); k != nil {
 			return old, k

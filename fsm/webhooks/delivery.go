@@ -248,7 +248,8 @@ const statusGone = 410
 func ReportDelivery(t *txn.Tx, c *fsmpb.ReportDelivery) txn.Answer {
 	p := memoryOf(t).byID[c.GetDelivery().GetEndpoint()]
 	d := loadDelivery(t, deliveryRefOf(c.Delivery))
-	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
+	isPending := p != nil && d != nil && d.state == DeliveryPending
+	if !isPending || c.Attempt != d.attempts+1 {
 		return txn.Reject(refusal.CodeStale, "this attempt was already reported, or the delivery has finished")
 	}
 	removePending(t, p, d)

@@ -63,6 +63,7 @@ func (d *Dispatcher) chooseHost(q *Queue, c *class, lengthMS int64) (host *SlotG
 	full := trials >= max(1, workers/workersPerTrial)
 	for _, g := range q.slotGroups {
 		s := g.Session
+		// A worker with one slot runs every task alone, so its trials do not count against the limit.
 		if !s.mayHost(c) || s.host.Running() || (full && !s.hasOneSlot()) {
 			continue
 		}

@@ -160,7 +160,8 @@ func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
 	if g.Session.host.Isolating() { // trialLeases would see a range between two suspects only after a restart
 		return false
 	}
-	return g.Session.Shared == 0 && g.idle() == 0 && len(q.partitions)+len(q.limits) == 0 && d.crossQueueLimits == 0
+	uncounted := len(q.partitions)+len(q.limits) == 0 && d.crossQueueLimits == 0
+	return g.Session.Shared == 0 && g.idle() == 0 && uncounted
 }
 
 // AddRangeLeases counts the n leases of a new range. Precondition: MayGrantRange.

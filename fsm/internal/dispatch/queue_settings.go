@@ -167,5 +167,7 @@ func (k *Retention) Overfull(n *Usage) bool {
 
 // exceedsBy reports whether the jobs that are not set aside exceed a limit by more than a margin.
 func (k *Retention) exceedsBy(n *Usage, jobs, bytes uint64) bool {
-	return (k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs) || (k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes)
+	tooMany := k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs
+	tooLarge := k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
+	return tooMany || tooLarge
 }

@@ -157,7 +157,8 @@ func IdempotencyKey(ref record.TaskRef, step string, generation uint32) string {
 // mark its steps (see Compensation.Marked). It may wrongly report true for a step that had no
 // effect in the latest run, which is harmless.
 func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
-	if u == nil || u.Marked || u.State != CompensationDone || j.Steps[step].State == record.TaskSuccess {
+	doneUnmarked := u != nil && !u.Marked && u.State == CompensationDone
+	if !doneUnmarked || j.Steps[step].State == record.TaskSuccess {
 		return false
 	}
 	_, ok := u.Find(step)

@@ -61,7 +61,8 @@ func (j *Job) HoldsClaims() bool { return j.Opts.Unique != nil || len(j.Opts.Sch
 // HasRetriedMembers reports whether a member of j's family was retried alone and has not settled.
 // It is recorded only if j.HoldsClaims.
 func (j *Job) HasRetriedMembers(r Reader) bool {
-	return j.HoldsClaims() && (j.Plan.Graph.Parental() || j.Plan.Graph.Compensable()) && ReadFamily(r, j.ID).Retried > 0
+	mayHaveMembers := func() bool { return j.Plan.Graph.Parental() || j.Plan.Graph.Compensable() }
+	return j.HoldsClaims() && mayHaveMembers() && ReadFamily(r, j.ID).Retried > 0
 }
 
 // Active reports whether j or its family is at work: j is unfinished or being compensated, or it

@@ -15,7 +15,9 @@ const MaxCopiedBytes = 16 << 20
 // FindCut returns the function that a cut refers to, and its journal.
 func (j *Job) FindCut(r Reader, g *dag.Graph, cut *fsmpb.JournalCut) (step uint32, h *Journal, _ *refusal.Refusal) {
 	if i, ok := g.Lookup(cut.Step); ok {
-		if h = ReadJournal(r, j.Ref(uint32(i))); h.ID == cut.Journal && cut.Entry > min(h.Run, 1) && cut.Entry <= h.Count+1 && h.ID != 0 {
+		h = ReadJournal(r, j.Ref(uint32(i)))
+		inRange := cut.Entry > min(h.Run, 1) && cut.Entry <= h.Count+1
+		if h.ID == cut.Journal && inRange && h.ID != 0 {
 			return uint32(i), h, nil
 		}
 	}

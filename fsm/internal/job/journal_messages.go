@@ -64,7 +64,8 @@ const MessageKeyPrefix = "~step/"
 // receipt too, which is harmless: its worker never reads it.
 func (x *Entry) MayBeMessage() bool {
 	verb, _, _ := strings.Cut(x.Name, " ")
-	return x.Kind == EntryStep && x.Err == nil && !x.Copied && (verb == "send" || verb == "request" || verb == "start")
+	succeededHere := x.Kind == EntryStep && x.Err == nil && !x.Copied
+	return succeededHere && (verb == "send" || verb == "request" || verb == "start")
 }
 
 // Rejected reports whether the request of an EntryReply was rejected or never consumed. After its

@@ -16,7 +16,7 @@ func (h *Journal) Uncompensated(entry func(n uint64) *Entry, reverted func(n uin
 			keep = min(keep, e.Undoes-1)
 		case e.Kind == EntryCompensation:
 			keep = min(keep, n-1)
-		case e.Undoable && e.Finished() && e.Err == nil && reverted(n):
+		case e.Undoable && e.Finished() && e.Err == nil && reverted(n): // a call that succeeded, and was compensated
 			keep = min(keep, n-1)
 		}
 	}

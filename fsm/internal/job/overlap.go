@@ -31,9 +31,14 @@ func (j *Job) Exclusive(r Reader, g *dag.Graph, step uint32, load func(record.Jo
 // hasCompensation is narrower than dag.Graph.Compensable, which is true of every function. One that
 // has recorded no compensation must keep running through an outage.
 func (j *Job) hasCompensation(r Reader, g *dag.Graph, step uint32) bool {
-	return g.Undoable() || len(g.FinallySteps()) > 0 || (g.Steps[step].Function() && ReadJournal(r, j.Ref(step)).Undoable > 0)
+	declared := g.Undoable() || len(g.FinallySteps()) > 0
+	return declared || (g.Steps[step].Function() && ReadJournal(r, j.Ref(step)).Undoable > 0)
 }
 
 func heldWhileRunning(u *fsmpb.Unique) bool {
-	return u != nil && (u.Mode == fsmpb.Unique_KEEP_LATEST || (u.Mode == fsmpb.Unique_UNIQUE && u.Scope != fsmpb.Unique_UNTIL_START))
+	if u == nil {
+		return false
+	}
+	untilDone := u.Mode == fsmpb.Unique_UNIQUE && u.Scope != fsmpb.Unique_UNTIL_START
+	return u.Mode == fsmpb.Unique_KEEP_LATEST || untilDone
 }

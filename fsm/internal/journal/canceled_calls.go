@@ -23,7 +23,8 @@ import (
 // compensateCall takes back the result of call n, and starts the compensation of its child job.
 func (f function) compensateCall(n uint64) {
 	h, e := f.header(), f.entry(n)
-	if e.Kind != job.EntryCall || !e.Finished() || e.Err != nil || !e.Undoable {
+	succeeded := e.Kind == job.EntryCall && e.Finished() && e.Err == nil
+	if !succeeded || !e.Undoable {
 		return
 	}
 	child := workflow.Child(f.t, f.link(n))

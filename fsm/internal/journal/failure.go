@@ -21,8 +21,10 @@ import (
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	inStep := noteBegun(t, c)
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
-	waits := (c.Snooze || c.RateLimitedMs > 0) && !holds && t.Since(meta.VersionHolds)
-	if (c.Step == nil && !holds && !waits) || !t.Since(meta.VersionFunctions) {
+	asksToWait := c.Snooze || c.RateLimitedMs > 0
+	waits := asksToWait && !holds && t.Since(meta.VersionHolds)
+	isOrdinary := c.Step == nil && !holds && !waits
+	if isOrdinary || !t.Since(meta.VersionFunctions) {
 		return worker.FailTask(t, c)
 	}
 	ref, fence, s, l, _ := worker.FindReported(t, c.Session, c.Fence, c.Task)
@@ -121,7 +123,8 @@ func (a attempt) noteRejection(h *job.Journal, e *job.Entry) {
 		return
 	}
 	tk := a.task()
-	if h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0 || !uncertain.Rejects(e.Err) {
+	triedBefore := h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0
+	if triedBefore || !uncertain.Rejects(e.Err) {
 		uncertain.StepFailed(a.t, a.j, a.ref, h, h.Count+1, e)
 	}
 }

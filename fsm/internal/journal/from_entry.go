@@ -56,7 +56,8 @@ func retryFromV7(t *txn.Tx, j *job.Job, c *fsmpb.RetryJob) txn.Answer {
 // resumable reports whether entry n is a failed call whose child job can keep what it has done.
 func (f function) resumable(n uint64) bool {
 	e := f.entry(n)
-	return e.Kind == job.EntryCall && e.Err != nil && e.HandledBy != n && workflow.Child(f.t, f.link(n)) != nil
+	failedCall := e.Kind == job.EntryCall && e.Err != nil
+	return failedCall && e.HandledBy != n && workflow.Child(f.t, f.link(n)) != nil
 }
 
 // MayFork rejects a fork from an entry if the journal is no longer the one that View.Fork has checked.

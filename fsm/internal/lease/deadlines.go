@@ -69,7 +69,8 @@ func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 // earlier timeout is set.
 func applyRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	due := sp.RetryExpiry(tk)
-	if due == 0 || !t.Since(meta.VersionQueueRules) || (tk.Due > 0 && tk.Due <= due) {
+	hasEarlierTimeout := tk.Due > 0 && tk.Due <= due
+	if due == 0 || !t.Since(meta.VersionQueueRules) || hasEarlierTimeout {
 		return
 	}
 	clearQueueTimeout(t, ref, tk)

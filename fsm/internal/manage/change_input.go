@@ -116,8 +116,9 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	if t.Since(meta.VersionRerun) && !s.Compensated() {
 		t.FlushGroups(j)
 		began := j.Began(t.SourceFor(j, t), i)
-		if readsList := !sp.Plain() || sp.Step.Kind == dag.StepJobs; readsList && began &&
-			(s.State != record.TaskPending || emptyFoldRan(t, j, i)) && s.State != record.TaskSuccess {
+		readsList := !sp.Plain() || sp.Step.Kind == dag.StepJobs
+		tookItems := readsList && began && (s.State != record.TaskPending || emptyFoldRan(t, j, i))
+		if tookItems && s.State != record.TaskSuccess {
 			// The step has lost a race or is waiting to resume after a retry, and may still
 			// continue with its list.
 			return refusal.New(refusal.CodeConflict,
@@ -125,7 +126,8 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 				sp.Step.Name, j.ID)
 		}
 		recorded := sp.Step.Function() && job.ReadJournal(t, j.Ref(i)).Count > 0 // a retry keeps the journal
-		if sp.Step.Compensable() && (begun || recorded || (began && sp.Plain())) {
+		mayHaveActed := begun || recorded || (began && sp.Plain())
+		if sp.Step.Compensable() && mayHaveActed {
 			return refusal.New(refusal.CodeConflict,
 				"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
 				sp.Step.Name, j.ID)
@@ -240,7 +242,8 @@ func updateDerivedFromInput(t *txn.Tx, j *job.Job, step string) {
 	deadlines := lease.QueueDeadlines(t, j)
 	for n := range j.Steps {
 		i, tk, sp := uint32(n), &j.Steps[n].Task, &j.Plan.Steps[n]
-		changed := sp.Step.Name == step || (step == "" && readsInput(t, j, i) && t.Get(job.KeyInputOverride(j.ID, i)) == nil)
+		usesJobInput := func() bool { return readsInput(t, j, i) && t.Get(job.KeyInputOverride(j.ID, i)) == nil }
+		changed := sp.Step.Name == step || (step == "" && usesJobInput())
 		if !changed || sp.Step.Kind != dag.StepTask || tk.State.Ended() {
 			continue
 		}

@@ -36,10 +36,19 @@ func liftIsolation(t *txn.Tx, j *job.Job) (pending uint32) {
 	for i := range uint32(len(j.Steps)) {
 		if j.Plan.Steps[i].Plain() {
 			lift(j.Ref(i), &j.Steps[i].Task)
-		} else if g := t.Group(j, i); g != nil && g.Crash > 0 && (g.Live > g.Held || (running && g.Live > 0)) {
+		} else if g := t.Group(j, i); mayHaveSuspects(g, running) {
 			t.Spend(int(g.Dead+g.Left) / lease.DeadTasksPerCost)
 			t.EachLive(j.ID, i, lift)
 		}
 	}
 	return pending
+}
+
+// mayHaveSuspects reports whether a group, which may be nil, has had a crash and has items that wait.
+// If running is set, its running items count too.
+func mayHaveSuspects(g *job.Group, running bool) bool {
+	if g == nil || g.Crash == 0 {
+		return false
+	}
+	return g.Live > g.Held || (running && g.Live > 0)
 }

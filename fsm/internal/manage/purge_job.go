@@ -81,8 +81,9 @@ func Purge(t *txn.Tx, j *job.Job) {
 // one, which may fire too early or for a new job with the same ID.
 func FirePurge(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
+	isDue := j != nil && j.State.Ended() && j.PurgeMS <= t.Now
 	switch {
-	case j == nil || (t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now)):
+	case j == nil || (t.Since(meta.VersionReusedIDs) && !isDue):
 	case StillNeeded(t, j):
 		t.SpendJob(j)
 		j.PurgeMS, j.Dirty = RecheckAt(t, j), true

@@ -30,6 +30,7 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 				"job %s is part of job %s, whose compensation has not finished: retry job %s when it has", j.ID, p.ID, retryInstead(a, p))
 		}
 		i, history := child.Opts.ParentStep, a.History(p)
+		isSagaCall := func() bool { return p.Plan.Steps[i].Step.Function() && isSaga(j) }
 		switch actions := p.Plan.Graph.Rerun(history); {
 		case actions[i] == dag.RerunReset:
 			return refusal.New(refusal.CodeConflict,
@@ -37,7 +38,7 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 		case actions[i] == dag.RerunOmit:
 			return refusal.New(refusal.CodeConflict,
 				"job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, p.Plan.Steps[i].Step.Name, p.ID)
-		case a.Since(meta.VersionFamilyRetry) && ((p.Plan.Steps[i].Step.Function() && isSaga(j)) || compensatedBeside(a, p, child, history, actions)):
+		case a.Since(meta.VersionFamilyRetry) && (isSagaCall() || compensatedBeside(a, p, child, history, actions)):
 			rolledBack = p // compensatedBeside does not see the other calls of a function
 		}
 	}
@@ -53,20 +54,22 @@ func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
 func refuseUnneeded(a Ancestry, j, child, p *job.Job) *refusal.Refusal {
 	at, _ := child.PlaceInParent()
 	name, link := p.Plan.Steps[at.Step].Step.Name, a.Get(record.KeyChild(at))
+	isCall := p.Plan.Steps[at.Step].Step.Function()
+	parentWentOn := !p.State.Ended() || p.State == record.JobSuccess
 	switch linked := bytes.HasPrefix(link, child.ID[:]); {
 	case linked && len(link) > len(child.ID):
 		return refusal.New(refusal.CodeConflict,
 			"job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
-	case linked && p.Plan.Steps[at.Step].Step.Function() && child.State.Ended() && !p.State.Ended():
+	case linked && isCall && child.State.Ended() && !p.State.Ended(): // the function has got the failure
 		return refusal.New(refusal.CodeConflict,
 			"job %s is a call of the function in job %s, which is given its failure and has not ended: submit a new job instead", j.ID, p.ID)
-	case !linked && (p.Plan.Graph.Again != nil || p.Plan.Steps[at.Step].Step.Function()):
+	case !linked && (p.Plan.Graph.Again != nil || isCall):
 		return refusal.New(refusal.CodeConflict,
 			"job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
 	case !linked:
 		return refusal.New(refusal.CodeConflict,
 			"job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
-	case (p.LostRace(at.Step) || p.FailureTolerated(at.Step)) && (!p.State.Ended() || p.State == record.JobSuccess):
+	case (p.LostRace(at.Step) || p.FailureTolerated(at.Step)) && parentWentOn:
 		return refusal.New(refusal.CodeConflict,
 			"job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
 	}

@@ -57,7 +57,8 @@ func CompareInput(
 		reads := !keepsOwnInput && diff.affects(&s.Input)
 		tests := slices.ContainsFunc(s.When, func(when dag.Condition) bool { return diff.affects(&when.Of) })
 		waits := s.Until != nil && diff.affects(s.Until)
-		if c.FirstReader == "" && (reads || tests || waits) {
+		steers := tests || waits // the input decides whether or when the step runs
+		if c.FirstReader == "" && (reads || steers) {
 			c.FirstReader = s.Name
 		}
 		changed, outdated := reads, reads
@@ -66,12 +67,13 @@ func CompareInput(
 			outdated = outdated || c.Outdated[d]
 		})
 		c.Changed[i] = changed && runs
-		c.Outdated[i] = outdated && !runs && h.Began && !h.Compensated
+		keepsEffect := !runs && h.Began && !h.Compensated
+		c.Outdated[i] = outdated && keepsEffect
 		if s.Kind == dag.StepSignal { // an approval was for the old input, and a retry receives it again
 			c.Outdated[i] = h.Succeeded
 		}
 		if runs && !s.Finally { // a cleanup that gets the new input has corrected nothing
-			c.Read = c.Read || changed || tests || waits
+			c.Read = c.Read || changed || steers
 		}
 	}
 	return c, nil
@@ -98,7 +100,9 @@ func PlanInputChange(
 		if r := c.checkStep(a, j, uint32(i), h, uncompensated); r != nil {
 			return nil, r
 		}
-		if c.Changed[i] && c.Actions[i] == dag.RerunResume && h.Began && !g.Steps[i].Waits() {
+		// What a task has done so far belongs to the old input, so the task starts over.
+		resumesWork := c.Actions[i] == dag.RerunResume && h.Began && !g.Steps[i].Waits()
+		if c.Changed[i] && resumesWork {
 			c.Actions[i] = dag.RerunRepeat
 		}
 	}

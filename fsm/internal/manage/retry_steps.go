@@ -87,6 +87,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 	case h.Succeeded:
 		j.Bytes -= job.DecodeResult(j.ResultOf(t, ref)).Value.Size()
 		payload.DropResult(t, j, ref)
+	// A streaming fold that has missed some of its map's items cannot resume from its partial results.
 	case h.Began && workflow.IsStreamingFold(t, j, i) && (s.Marked(job.MarkMissedItems) || s.State == record.TaskSkipped):
 		clearGroup(t, j, i)
 	}

@@ -43,7 +43,8 @@ func resetStepV4(t *txn.Tx, j *job.Job, i uint32, cleared map[uint32]bool) {
 	// The step's input may change, so drop its cached list: replicas with and without a cache must
 	// agree.
 	t.M.Lists.Delete(j.Ref(i))
-	if s.State == record.TaskUndone || (step.Kind == dag.StepFold && step.Input.Op == dag.OpStep && cleared[uint32(step.Input.StepID())]) {
+	foldsStep := step.Kind == dag.StepFold && step.Input.Op == dag.OpStep
+	if s.State == record.TaskUndone || (foldsStep && cleared[uint32(step.Input.StepID())]) {
 		cleared[i] = true
 		clearStep(t, j, i)
 	}

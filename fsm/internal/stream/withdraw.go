@@ -83,7 +83,8 @@ func JobCreated(t *txn.Tx, j *job.Job) {
 		return
 	}
 	parent := t.Job(at.Job)
-	if parent == nil || !parent.Streams || parent.Round == 0 || parentOf(t, j) == nil {
+	mayReplace := parent != nil && parent.Streams && parent.Round > 0 // only a retry replaces a child
+	if !mayReplace || parentOf(t, j) == nil {
 		return
 	}
 	targets := targetsOf(t, lineageOf(t, parent))

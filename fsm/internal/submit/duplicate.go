@@ -37,7 +37,8 @@ func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb
 
 // answerDuplicateID answers a submission that has the ID of j.
 func answerDuplicateID(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.SubmitJob) txn.Answer {
-	if j.Namespace != c.Namespace || (j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c)) || !wasSubmittedWith(t, j, c.Input) {
+	isOtherWorkflow := func() bool { return j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c) }
+	if j.Namespace != c.Namespace || isOtherWorkflow() || !wasSubmittedWith(t, j, c.Input) {
 		r := refusal.New(refusal.CodeConflict,
 			"job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
 		r.Job = j.ID.String()

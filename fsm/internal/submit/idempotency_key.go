@@ -189,7 +189,8 @@ func KeyTakenBy(r job.Reader, j *job.Job) (other record.JobID, taken bool) {
 // StoreOutcomeInKey stores a job's outcome in its idempotency key, which may outlive the job. It is
 // called when an ended job is purged or retried. A first run that succeeded costs no write.
 func StoreOutcomeInKey(t *txn.Tx, j *job.Job) {
-	if j.Key == "" || (j.State == record.JobSuccess && j.Round == 0) || !t.Since(meta.VersionQueueRules) {
+	succeededAtOnce := j.State == record.JobSuccess && j.Round == 0
+	if j.Key == "" || succeededAtOnce || !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	h := KeyHash(j.Namespace, j.Key)

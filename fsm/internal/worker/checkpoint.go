@@ -76,10 +76,11 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 		return txn.Reject(refusal.CodeTooLarge, "a task can record at most %d sub-steps: use Each for more", MaxSubSteps)
 	}
 	old, has := payload.ReadCheckpoint(t, ref, tk, c.Slot)
+	holdsSubStep := has && c.Slot > 0
 	switch {
-	case has && c.Slot > 0 && old.Name == s.Name && bytes.Equal(old.Data, s.Data):
+	case holdsSubStep && old.Name == s.Name && bytes.Equal(old.Data, s.Data):
 		return txn.Answer{Job: j.ID, Duplicate: true}
-	case has && c.Slot > 0:
+	case holdsSubStep:
 		return txn.Reject(refusal.CodeConflict, "slot %d of task %s holds sub-step %q: read what is recorded first", c.Slot, ref, old.Name)
 	case has && old.Fence == fence && old.Seq >= s.Seq:
 		return txn.Answer{Job: j.ID, Duplicate: true}

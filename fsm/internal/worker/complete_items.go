@@ -31,7 +31,9 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 		}
 	}
 	fence := record.FenceOf(c.Fence)
-	if x := t.M.RangeOf(ref); x != nil && x.Ref == ref && x.Fence == fence && x.Session.ID == c.Session && x.Len() == len(c.Results) {
+	x := t.M.RangeOf(ref)
+	startsRange := x != nil && x.Ref == ref && x.Fence == fence
+	if startsRange && x.Session.ID == c.Session && x.Len() == len(c.Results) {
 		return completeRange(t, x, c.Results)
 	}
 	claimed := txn.LeaseRange{Ref: ref, Fence: fence}

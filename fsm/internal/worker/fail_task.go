@@ -112,7 +112,8 @@ func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, 
 	if c.Snooze {
 		wait = max(min(c.RetryAfterMs, dag.MaxDurationMS), 1)
 	}
-	return deadline > 0 && wait > 0 && t.Now+wait > tk.FirstLeaseMS+deadline && tk.Speculative.Session == 0 && t.Since(meta.VersionQueueRules)
+	tooLate := deadline > 0 && wait > 0 && t.Now+wait > tk.FirstLeaseMS+deadline
+	return tooLate && tk.Speculative.Session == 0 && t.Since(meta.VersionQueueRules)
 }
 
 // failedAttempt says how an attempt failed, and what its handler asked for.
@@ -134,12 +135,14 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	retry := cmp.Or(a.policy, &j.Plan.Steps[ref.Step].Retry)
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
-	rejected := (permanent || discard) && !a.exhausted && uncertain.Rejects(a.err)
+	gaveUp := (permanent || discard) && !a.exhausted // by the handler's choice, not for lack of attempts
+	rejected := gaveUp && uncertain.Rejects(a.err)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
 		uncertain.Note(t, j, ref, uncertain.Failed)
 	}
 	only := tk.Attempts+tk.Crashes == 0 && j.Plan.Steps[ref.Step].Plain()
-	noEffect := (rejected && !mentionsLostResponse(a.err)) || (permanent && undecodedInput(a.err))
+	clearlyRejected := rejected && !mentionsLostResponse(a.err)
+	noEffect := clearlyRejected || (permanent && undecodedInput(a.err))
 	if only && noEffect && t.Since(meta.VersionRetryInput) {
 		t.MarkStep(j, ref.Step, job.MarkRejected)
 	}
@@ -189,7 +192,9 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 // last failure, and otherwise as STALE.
 func answerLateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
 	if j := t.Job(ref.Job); j != nil {
-		if tk := t.Task(j, ref); tk != nil && tk.Fence == f && (tk.State == record.TaskRetry || tk.State == record.TaskDead) {
+		tk := t.Task(j, ref)
+		isLastAttempt := tk != nil && tk.Fence == f
+		if isLastAttempt && (tk.State == record.TaskRetry || tk.State == record.TaskDead) {
 			t.M.State.Duplicates++
 			return txn.Answer{Job: j.ID, Duplicate: true, State: j.State}
 		}

@@ -206,6 +206,8 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
 		case j.AtMostOnce(l.Ref) && !c.Unstarted:
 			giveUpInterrupted(t, j, l.Ref, tk, s, f, l)
+		// A kill during a drain counts as a crash only for a task with a crash limit of 1, and only
+		// before the worker has reported that the drain is over.
 		case killed && begun && (s.Stopped || j.CrashLimit(l.Ref) > 1):
 			requeueReleased(t, j, l.Ref, tk, s, f, l, shutdownError(s))
 			report.addInterrupted(j, l.Ref, t.M.Names.Kinds[l.Kind].Name, countShutdowns(t, l.Ref, tk))

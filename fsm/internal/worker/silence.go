@@ -67,7 +67,11 @@ func DetachSessions(t *txn.Tx, c *fsmpb.DetachSessions) txn.Answer {
 // of release 0.3, the first to ask for isolation, do not say so. They release a running task only
 // then or while they drain, and the difference matters only at a crash limit of 1.
 func lostLease(t *txn.Tx, c *fsmpb.ReleaseTask, s *dispatch.Session, crashLimit uint32) bool {
-	return t.Since(meta.VersionSilence) && (c.LeaseLost || (c.AfterReconnect && crashLimit == 1 && s.Isolates() && !s.Draining))
+	if !t.Since(meta.VersionSilence) {
+		return false
+	}
+	oldWorkerLostIt := func() bool { return c.AfterReconnect && s.Isolates() && !s.Draining }
+	return c.LeaseLost || (crashLimit == 1 && oldWorkerLostIt())
 }
 
 // endLostLease records an attempt that its worker stopped because it could not reach the cluster.

@@ -57,7 +57,8 @@ func maySpeculate(t *txn.Tx, j *job.Job, step uint32) bool {
 // succeeded. It returns when to check again, or 0 if no check is needed before the map's next
 // grant.
 func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int64) {
-	if 2*g.Ok < g.Total || g.Live > maxSpeculationItems || t.Result.More || t.Spent() {
+	tooEarly := 2*g.Ok < g.Total || g.Live > maxSpeculationItems
+	if tooEarly || t.Result.More || t.Spent() {
 		return t.Now + lease.MinSlowMS
 	}
 	slow := max(slowFactor*int64(g.SuccessMS/max(g.Ok, 1)), lease.MinSlowMS)
@@ -94,7 +95,9 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
 	q := t.M.Names.Queues[sp.Queue]
-	if q.Paused || t.DiskPaused() || (j.State == record.JobPaused && t.Since(meta.VersionFamily)) || t.M.Throttled(q, sp.Kind, tk.Part) {
+	jobPaused := j.State == record.JobPaused && t.Since(meta.VersionFamily)
+	paused := q.Paused || t.DiskPaused() || jobPaused
+	if paused || t.M.Throttled(q, sp.Kind, tk.Part) {
 		return false
 	}
 	g := t.M.ChooseForSpeculation(q, txn.LaneKind(j, sp.Kind), tk.Session)

@@ -48,7 +48,8 @@ func Compensated(t *txn.Tx, j *job.Job) bool {
 		return false
 	}
 	u := job.ReadCompensation(t, j.ID)
-	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
+	done := u != nil && u.State == job.CompensationDone
+	return done && (u.Reverted || !u.Marked) // without marks, the record does not say what was reverted
 }
 
 // NotifySettled tells the features that an ended job's compensation has finished or is stuck.
@@ -186,7 +187,8 @@ func EachStartedItem(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskR
 // with Go's defer, the step runs only if the job got far enough to produce its inputs.
 func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
-	if s.Waiting > 0 || s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated() {
+	hasRun := s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated()
+	if s.Waiting > 0 || hasRun {
 		return false
 	}
 	if step.Options.AtMostOnce {

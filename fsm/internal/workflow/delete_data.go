@@ -25,8 +25,10 @@ func deletableExceptLog(j *job.Job) bool {
 	if j.Quarantined() { // its record may not account for all of its keys
 		return false
 	}
-	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.HasViews || j.InputChanged ||
-		j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
+	g := j.Plan.Graph
+	hasOtherKeys := j.Blobs > 0 || j.HasViews || j.InputChanged
+	mayHaveOtherKeys := func() bool { return g.Compensable() || g.Internal() || g.Parental() || g.Races() }
+	if len(j.Steps) > maxStepsDeletedByKey || hasOtherKeys || mayHaveOtherKeys() {
 		return false
 	}
 	for i := range j.Plan.Steps {

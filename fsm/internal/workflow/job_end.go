@@ -20,7 +20,8 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 		return j.Left == 0
 	}
 	finally := g.FinallySteps()
-	if int(j.Left) > len(finally) || j.State.Ended() || (j.Failed && t.Since(meta.VersionNestedSagas)) {
+	isOver := j.State.Ended() || (j.Failed && t.Since(meta.VersionNestedSagas))
+	if int(j.Left) > len(finally) || isOver {
 		return j.Left == 0
 	}
 	left := uint32(0)

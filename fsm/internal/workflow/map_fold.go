@@ -73,7 +73,8 @@ func mayStartWithMap(t *txn.Tx, j *job.Job, mapStep, fold uint32) bool {
 func skipStreamingFolds(t *txn.Tx, j *job.Job, step uint32) {
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
 		s := j.Steps[d].State
-		if !j.State.Ended() && IsStreamingFold(t, j, uint32(d)) && (s == record.TaskPending || s == record.TaskStarted) {
+		running := s == record.TaskPending || s == record.TaskStarted
+		if !j.State.Ended() && IsStreamingFold(t, j, uint32(d)) && running {
 			CancelAndSkipStep(t, j, uint32(d))
 		}
 	}
