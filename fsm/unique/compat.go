@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 This file keeps the released wrappers of kernel.Tx working.
+
 package unique
 
 import (
