@@ -17,7 +17,7 @@ from ._graph import Workflow
 from ._job import Job, JobStatus, T
 from ._obstacles import Obstacles
 from ._registered import Registered
-from ._results import inline_result, wait_over
+from ._results import deadline, inline_result, wait_over
 from ._submission import Unit
 from ._task import HasTask, In, Out, Task
 from ._values import Span, millis
@@ -42,12 +42,13 @@ class AsyncJob(Generic[T]):
     async def result(self, timeout: Span | None = None, *, propagate: bool) -> Any: ...
     async def result(self, timeout: Span | None = None, *, propagate: bool = True) -> Any:
         """Waits for the result, as Job.result does. Canceling the wait leaves the job running."""
+        end = deadline(timeout)
         try:
             return await self._wait(timeout)
         except JobError as e:
             if propagate:
                 raise
-            return await asyncio.to_thread(self._job._unsuccessful, e)
+            return await asyncio.to_thread(self._job._unsuccessful, e, end)
 
     get = result
 
@@ -55,7 +56,7 @@ class AsyncJob(Generic[T]):
         seconds = None if timeout is None else millis(timeout, "timeout") / 1000
         if seconds == 0:
             return await asyncio.to_thread(self._job.result, 0)
-        end = None if seconds is None else time.monotonic() + seconds
+        end = deadline(timeout)
         try:
             result = await asyncio.wait_for(self._outcome(), seconds)
         except asyncio.TimeoutError:

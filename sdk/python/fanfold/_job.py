@@ -13,7 +13,7 @@ from ._errors import JobError, NotEnded
 from ._expiry import visible
 from ._failures import Remains
 from ._numbers import exact_value_of
-from ._results import FINAL_STATES, Parser, wait_for_result
+from ._results import FINAL_STATES, Parser, deadline, persist, wait_for_result
 from ._revoke import revoke
 from ._values import Span, moment, value_of
 
@@ -135,19 +135,20 @@ class Job(ExplainsMissing, Generic[T]):
         returns a list with the result or the JobFailed of each member.
         """
         reject_options("get", unknown)
+        end = deadline(timeout)
         try:
             return self._typed(wait_for_result(self._client, self.id, timeout, self._parse))
         except JobError as e:
             if propagate:
                 raise
-            return self._unsuccessful(e)
+            return self._unsuccessful(e, end)
 
     get = result
 
-    def _unsuccessful(self, error: JobError) -> Any:
+    def _unsuccessful(self, error: JobError, end: float | None) -> Any:
         with contextlib.suppress(NotEnded):
-            if self._itemize:
-                return self._itemize(Remains(self._client, self.id))
+            if itemize := self._itemize:  # its reads are part of the wait
+                return persist(self.id, end, lambda: itemize(Remains(self._client, self.id)))
         return error
 
     def _typed(self, doc: Any) -> T:

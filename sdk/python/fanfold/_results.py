@@ -37,18 +37,23 @@ _log = logging.getLogger("fanfold")
 _LONG_POLL = 2.0  # short, because a request that has reached a frozen node looks the same
 
 
+def deadline(timeout: Span | None) -> float | None:
+    """When a wait that starts now ends, by time.monotonic."""
+    return None if timeout is None else time.monotonic() + millis(timeout, "timeout") / 1000
+
+
 def wait_for_result(
     client: Client, job: str, timeout: Span | None, parse: Parser = value_of
 ) -> Any:
     seconds = None if timeout is None else millis(timeout, "timeout") / 1000
-    end = None if seconds is None else time.monotonic() + seconds
+    end = deadline(timeout)
     answer = _wait(client, job, end, once=seconds == 0)
     result = answer["result"]
     if is_verdict(result.get("error", {})):
         raise causes(answer["job"])[0]
     if result.get("large"):
         ask = {"id": job, "namespace": client.namespace, "result": True}
-        return parse(_persist(job, end, lambda: client.nodes.read(ask, client.timeout)))
+        return parse(persist(job, end, lambda: client.nodes.read(ask, client.timeout)))
     try:
         return inline_result(job, result, parse)
     except JobError as e:
@@ -69,7 +74,7 @@ def wait_over(job: str) -> WaitOver:
     return WaitOver(f"job {job} did not finish within the timeout; it is still running")
 
 
-def _persist(job: str, end: float | None, call: Callable[[], T]) -> T:
+def persist(job: str, end: float | None, call: Callable[[], T]) -> T:
     """Repeats a read until `end`: the caller's timeout counts, not that of a single call."""
     obstacles = Obstacles(job, end)
     while True:
@@ -99,7 +104,7 @@ def _wait(client: Client, job: str, end: float | None, once: bool = False) -> di
         return client.nodes.call("GetJob", ask, wait + patience, wait=wait, changes=False)
 
     while True:
-        answer = _persist(job, end, poll)
+        answer = persist(job, end, poll)
         if answer["job"].get("state") in FINAL_STATES:
             return answer
         if once:
@@ -129,7 +134,7 @@ def _compensation(client: Client, job: str, undo: dict[str, Any], end: float | N
 def _latest_compensation(client: Client, job: str, end: float | None) -> dict[str, Any]:
     """It is empty if the job was purged meanwhile."""
     try:
-        answer = _persist(job, end, lambda: client._read("GetJob", {"id": job}))
+        answer = persist(job, end, lambda: client._read("GetJob", {"id": job}))
     except NotFound:
         return {}
     undo: dict[str, Any] = answer["job"].get("undo", {})

@@ -99,6 +99,16 @@ def test_a_task_outlasts_a_denial(
     assert "the token is revoked" in caplog.text
 
 
+def test_a_task_outlasts_a_denial_while_it_reads_the_members_of_a_group(address: str) -> None:
+    failed = (200, {"job": {"id": "J", "state": "FAILURE"}, "result": {"state": "FAILURE"}})
+    Script.responses = [failed, DENIED, failed]
+    with task_context(), Client(address) as client:
+        job = client.job("J")
+        job._itemize = lambda remains: [remains.member([""], {}, str)]
+        [member] = job.result(60, propagate=False)
+    assert isinstance(member, JobFailed)
+
+
 @both
 def test_a_denied_task_waits_until_its_timeout_or_stop(address: str, wait: Wait) -> None:
     with task_context() as task:
