@@ -45,7 +45,7 @@ func Adopt(t *txn.Tx, c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
 	if err != nil || !ok {
 		return a
 	}
-	b, j := loadBatch(t, id), t.Job(a.Job)
+	b, j := readBatch(t, id), t.Job(a.Job)
 	if b == nil || (j == nil && t.Get(keyMember(id, a.Job)) != nil) || (j != nil && slices.Contains(batchesOf(j), id)) {
 		return a // the batch is gone, or already has the job
 	}
@@ -78,7 +78,7 @@ func linkBatch(t *txn.Tx, j *job.Job, id record.BatchID) bool {
 	var others []string
 	for _, raw := range j.Opts.OtherBatches {
 		t.Spend(txn.KeyCost)
-		if other, ok := record.JobIDOf(raw); ok && loadBatch(t, other) != nil {
+		if other, ok := record.JobIDOf(raw); ok && readBatch(t, other) != nil {
 			others = append(others, string(raw))
 		}
 	}
@@ -97,7 +97,7 @@ func Supersede(t *txn.Tx, old *job.Job, by record.JobID) {
 	}
 	s := currentSubmission(t)
 	for _, id := range batchesOf(old) {
-		b, key := loadBatch(t, id), keyMember(id, old.ID)
+		b, key := readBatch(t, id), keyMember(id, old.ID)
 		isOpen := b != nil && b.ending == 0 && !b.state.Ended()
 		if isOpen && t.Get(key) != nil && len(s.inherited) < otherBatchesMax {
 			t.Del(key)
@@ -115,7 +115,7 @@ func Inherit(t *txn.Tx, j *job.Job) {
 	inherited := s.inherited
 	s.successor, s.inherited = record.JobID{}, nil
 	for _, id := range inherited {
-		b := loadBatch(t, id)
+		b := readBatch(t, id)
 		linkBatch(t, j, id) // cannot fail: Supersede has applied the limit
 		addMember(t, b, j.ID)
 		b.total--

@@ -21,7 +21,7 @@ const (
 // lookupBatch returns the batch with the ID from a command, or nil.
 func lookupBatch(t *txn.Tx, raw []byte) *batch {
 	if id, ok := record.JobIDOf(raw); ok {
-		return loadBatch(t, id)
+		return readBatch(t, id)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func CancelBatch(t *txn.Tx, c *fsmpb.CancelBatch) txn.Answer {
 	}
 	if !b.state.Ended() && b.ending == 0 {
 		abortBatch(t, b, record.BatchCanceled, refusal.Truncate(c.Reason, 1024))
-		b = loadBatch(t, b.id)
+		b = readBatch(t, b.id)
 	}
 	return txn.Answer{Job: b.id, Batch: b.state}
 }
@@ -108,7 +108,7 @@ func Canceling(t *txn.Tx, id record.BatchID, j *job.Job) (runs, mayCancel bool) 
 
 // sweepBatch cancels the next unfinished jobs of a batch that was canceled or has expired.
 func sweepBatch(t *txn.Tx, id record.BatchID) {
-	b := loadBatch(t, id)
+	b := readBatch(t, id)
 	if b.state.Ended() {
 		return
 	}
@@ -130,7 +130,7 @@ func sweepBatch(t *txn.Tx, id record.BatchID) {
 	setBatch(t, b)
 	for n, member := range live { // ending a job changes the stored batch, so b goes stale
 		if n > 0 && t.Spent() {
-			b = loadBatch(t, id)
+			b = readBatch(t, id)
 			b.cursor = live[n-1]
 			setBatch(t, b)
 			return

@@ -45,7 +45,7 @@ func CreateBatch(t *txn.Tx, c *fsmpb.CreateBatch) txn.Answer {
 		if !sameSettings(t, t.MustGet(keyBatchCallbacks(id)), settings, c) || decodeBatch(id, raw).deleting {
 			return txn.Reject(refusal.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
-		return txn.Answer{Job: id, Existing: true, Batch: loadBatch(t, id).state}
+		return txn.Answer{Job: id, Existing: true, Batch: readBatch(t, id).state}
 	}
 	for _, cb := range all {
 		if r := checkCallback(t, c.Namespace, cb); r != nil {

@@ -25,7 +25,7 @@ func MayJoin(t *txn.Tx, c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
 	if !ok {
 		return refusal.New(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 	}
-	b := loadBatch(t, id)
+	b := readBatch(t, id)
 	switch {
 	case b == nil || b.namespace != c.Namespace:
 		return unknownBatch(raw).Refusal
@@ -39,9 +39,9 @@ func MayJoin(t *txn.Tx, c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
 	return nil
 }
 
-// joining returns the batch to which a job is being submitted. That batch must not finish until the
+// joiningBatch returns the batch to which a job is being submitted. That batch must not finish until the
 // job has joined it, although the new job may replace, and so cancel, its last unfinished member.
-func joining(t *txn.Tx) *record.BatchID { return &currentSubmission(t).joining }
+func joiningBatch(t *txn.Tx) *record.BatchID { return &currentSubmission(t).joining }
 
 // submission is the in-memory state that lasts from the admission of a job until its creation.
 type submission struct {
@@ -56,7 +56,7 @@ func currentSubmission(t *txn.Tx) *submission {
 
 // Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.
 func Joining(t *txn.Tx, batch []byte) {
-	b := joining(t)
+	b := joiningBatch(t)
 	*b = record.BatchID{}
 	copy(b[:], batch)
 }
@@ -68,7 +68,7 @@ func Load(m *kernel.Machine) { m.SetFeatureMemory(txn.MemoryBatches, new(submiss
 // member's place.
 func JobCreated(t *txn.Tx, j *job.Job) {
 	Joining(t, nil)
-	b := loadBatch(t, record.BatchID(j.Opts.Batch))
+	b := readBatch(t, record.BatchID(j.Opts.Batch))
 	addMember(t, b, j.ID)
 	setBatch(t, b)
 }
@@ -92,7 +92,7 @@ func addMember(t *txn.Tx, b *batch, id record.JobID) {
 // counted only once.
 func JobEnded(t *txn.Tx, j *job.Job) {
 	for _, id := range batchesOf(j) {
-		if b := loadBatch(t, id); b != nil {
+		if b := readBatch(t, id); b != nil {
 			memberEnded(t, b, j.ID, j.State)
 		}
 	}
@@ -127,7 +127,7 @@ func MayReopen(r reader, j *job.Job) *refusal.Refusal {
 // canceled or expired batch keeps its state.
 func JobReopened(t *txn.Tx, j *job.Job) {
 	for _, id := range batchesOf(j) {
-		if b := loadBatch(t, id); b != nil {
+		if b := readBatch(t, id); b != nil {
 			memberReopened(t, b, j)
 		}
 	}
@@ -174,7 +174,7 @@ func (b *batch) markDue(callback int) {
 // advance finishes a closed batch that has no unfinished job, submits the callbacks that are due,
 // and stores the batch.
 func advance(t *txn.Tx, b *batch) {
-	if b.state == record.BatchClosed && b.live == 0 && b.id != *joining(t) {
+	if b.state == record.BatchClosed && b.live == 0 && b.id != *joiningBatch(t) {
 		b.finishedMS = t.Now
 		b.markDue(onComplete)
 		switch {

@@ -100,13 +100,11 @@ func decodeBatch(id record.BatchID, raw []byte) *batch {
 	return b
 }
 
-// loadBatch reads a batch, or returns nil if it does not exist. The result is a copy: a caller that
-// changes it must call setBatch before doing anything that can end a job.
-func loadBatch(t *txn.Tx, id record.BatchID) *batch { return readBatch(t, id) }
-
 // reader reads from a transaction or from a view.
 type reader interface{ Get(key []byte) []byte }
 
+// readBatch reads a batch, or returns nil if it does not exist. The result is a copy: a caller that
+// changes it must call setBatch before doing anything that can end a job.
 func readBatch(r reader, id record.BatchID) *batch {
 	if raw := r.Get(keyBatch(id)); raw != nil {
 		if b := decodeBatch(id, raw); !b.deleting {

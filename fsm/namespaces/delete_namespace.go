@@ -82,7 +82,7 @@ func DeleteNamespace(t *txn.Tx, c *fsmpb.DeleteNamespace) txn.Answer {
 	}
 	n := allNamespaces(t)[c.Name]
 	if n == nil {
-		n = add(t, c.Name)
+		n = addNamespace(t, c.Name)
 	}
 	if n.stage != 0 {
 		if t.Since(meta.VersionNamespaceIDs) { // an internal error may have disabled its timer
@@ -112,7 +112,7 @@ func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} 
 
 // FireNamespace continues the deletion of each namespace with the given ID.
 func FireNamespace(t *txn.Tx, id uint64) {
-	all := where(t, func(n *namespace) bool { return n.id == id })
+	all := namespacesWhere(t, func(n *namespace) bool { return n.id == id })
 	if len(all) == 1 && !t.Since(meta.VersionNamespaceIDs) {
 		deleteSome(t, all[0])
 		return
@@ -135,7 +135,7 @@ func FireNamespace(t *txn.Tx, id uint64) {
 // ResumeDeletions restarts the deletions that have lost their timer to another namespace with the
 // same ID.
 func ResumeDeletions(t *txn.Tx) {
-	for _, n := range where(t, func(n *namespace) bool { return n.stage != 0 }) {
+	for _, n := range namespacesWhere(t, func(n *namespace) bool { return n.stage != 0 }) {
 		resume(t, n)
 	}
 }
@@ -146,8 +146,8 @@ func resume(t *txn.Tx, n *namespace) {
 	}
 }
 
-// where returns the namespaces that match, sorted by name.
-func where(t *txn.Tx, match func(*namespace) bool) (all []*namespace) {
+// namespacesWhere returns the namespaces that match, sorted by name.
+func namespacesWhere(t *txn.Tx, match func(*namespace) bool) (all []*namespace) {
 	for _, n := range allNamespaces(t) { // Order-independent: sorted below.
 		if match(n) {
 			all = append(all, n)
@@ -159,7 +159,7 @@ func where(t *txn.Tx, match func(*namespace) bool) (all []*namespace) {
 
 // Describe returns the name of a deletion timer's namespace, for the report of an internal error.
 func Describe(t *txn.Tx, id uint64) string {
-	if all := where(t, func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
+	if all := namespacesWhere(t, func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
 		return "namespace " + all[0].name
 	}
 	return "a deleted namespace"

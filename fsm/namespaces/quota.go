@@ -103,7 +103,7 @@ func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
 			namespacesMax)
 	}
 	if n == nil {
-		n = add(t, c.Name)
+		n = addNamespace(t, c.Name)
 	}
 	if c.Jobs != nil {
 		n.Jobs = c.GetJobs()
@@ -131,7 +131,7 @@ func SetNamespace(t *txn.Tx, c *fsmpb.SetNamespace) txn.Answer {
 	return txn.Answer{}
 }
 
-func add(t *txn.Tx, name string) *namespace {
+func addNamespace(t *txn.Tx, name string) *namespace {
 	n := &namespace{name: name, id: t.Index}
 	if t.Since(meta.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
 		n.id = t.NextSeq()

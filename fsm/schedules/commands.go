@@ -238,7 +238,7 @@ func DeleteSchedule(t *txn.Tx, c *fsmpb.DeleteSchedule) txn.Answer {
 	a.deleted = true
 	t.Del(keyProgress(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
-	memoryOf(t).decoded.Delete([2]string{s.namespace, s.name})
+	memoryOf(t.M).decoded.Delete([2]string{s.namespace, s.name})
 	t.Counters().SchedulesDeleted++
 	return txn.Answer{}
 }

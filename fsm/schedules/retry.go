@@ -34,7 +34,7 @@ func MayOverlap(t *txn.Tx, f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	return mayOverlap(f, top.ID, loadSchedule(t, a.namespace, a.name), a, running, revoked)
 }
 
-// MayOverlap is the function MayOverlap for the dry run of a retry.
+// MayOverlap applies the same rule to a view, for the dry run of a retry.
 func (v View) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	id := top.FamilySchedule()
 	if len(id) != 16 || !f.Since(meta.VersionFamilyRetry) {

@@ -140,7 +140,7 @@ func deliverOldest(t *txn.Tx, j *job.Job, urgent bool) bool {
 		l = take(t, j, in, in.find(j.Plan.Steps[m.step].Step.Task))
 	} else {
 		_, l = popForSubject(t, m.subject)
-		consumed(t, j, l)
+		noteConsumed(t, j, l)
 	}
 	saveReceipt(t, j, m.step, &receipt{seq: m.seq, subject: m.subject, request: l.request})
 	endWait(t, j, m.step, l.doc())

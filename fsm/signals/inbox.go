@@ -160,7 +160,7 @@ func take(t *txn.Tx, j *job.Job, in *inbox, q *queue) *bufferedSignal {
 	seq, l := unbuffer(t, q)
 	noteIfStale(t, j, in, l.name, seq)
 	saveInbox(t, j, in)
-	consumed(t, j, l)
+	noteConsumed(t, j, l)
 	return l
 }
 

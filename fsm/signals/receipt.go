@@ -104,7 +104,7 @@ func putBack(t *txn.Tx, j *job.Job, i uint32, r *receipt) {
 		return
 	}
 	r.returned = true
-	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: resultOf(t, j, i), rendered: true, request: returned(t, j, r.request)}
+	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: resultOf(t, j, i), rendered: true, request: noteReturned(t, j, r.request)}
 	if r.subject != (record.KeyHash{}) {
 		bufferForSubject(t, j.Namespace, r.subject, r.seq, l)
 		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})

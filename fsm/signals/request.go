@@ -86,9 +86,9 @@ func loadRequest(t *txn.Tx, id record.KeyHash) *Request {
 	return decodeRequest(b)
 }
 
-// pending returns the record of a request that has no outcome yet, or nil. id is zero for a plain
+// pendingRequest returns the record of a request that has no outcome yet, or nil. id is zero for a plain
 // signal.
-func pending(t *txn.Tx, id record.KeyHash) *Request {
+func pendingRequest(t *txn.Tx, id record.KeyHash) *Request {
 	if id == (record.KeyHash{}) {
 		return nil
 	}
@@ -155,9 +155,9 @@ func saveUnanswered(t *txn.Tx, job record.JobID, list fifo) {
 	t.Set(keyUnanswered(job), encodeUnanswered(list))
 }
 
-// consumed is called when a step of j gets a signal.
-func consumed(t *txn.Tx, j *job.Job, l *bufferedSignal) {
-	q := pending(t, l.request)
+// noteConsumed is called when a step of j gets a signal.
+func noteConsumed(t *txn.Tx, j *job.Job, l *bufferedSignal) {
+	q := pendingRequest(t, l.request)
 	if q == nil {
 		return
 	}
@@ -179,10 +179,10 @@ func unlist(t *txn.Tx, q *Request) {
 	q.place = 0
 }
 
-// returned is called when a consumed signal goes back to its buffer. It returns the request's ID
+// noteReturned is called when a consumed signal goes back to its buffer. It returns the request's ID
 // if its caller still waits, and otherwise zero.
-func returned(t *txn.Tx, j *job.Job, id record.KeyHash) record.KeyHash {
-	q := pending(t, id)
+func noteReturned(t *txn.Tx, j *job.Job, id record.KeyHash) record.KeyHash {
+	q := pendingRequest(t, id)
 	if q == nil || q.place == 0 || q.Job != j.ID { // a later request may have reused the key
 		return record.KeyHash{}
 	}
@@ -285,7 +285,7 @@ func dropBuffered(t *txn.Tx, j *job.Job) {
 // drop concludes a request that leaves its buffer without a step to consume it. The buffer belongs
 // to the job, which is zero for a subject.
 func drop(t *txn.Tx, id record.KeyHash, job record.JobID, why string) {
-	q := pending(t, id)
+	q := pendingRequest(t, id)
 	switch {
 	case q == nil:
 	case q.consumed: // a lost race has returned it, after its handler may have run

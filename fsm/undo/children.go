@@ -59,7 +59,7 @@ func mayNeedCompensation(t *txn.Tx, j *job.Job, i uint32, id record.JobID) bool 
 	if kind == dag.StepJobs {
 		return true
 	}
-	child := child(t, j.ID, id)
+	child := loadChild(t, j.ID, id)
 	switch {
 	case child == nil: // purged; only a dag.StepJob step says which graph its child had
 		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
@@ -72,8 +72,8 @@ func mayNeedCompensation(t *txn.Tx, j *job.Job, i uint32, id record.JobID) bool 
 	return state == job.CompensationRunning || state == job.CompensationStuck
 }
 
-// child loads a child job, unless it was purged or its id now belongs to another job.
-func child(t *txn.Tx, parent, id record.JobID) *job.Job {
+// loadChild loads a child job, unless it was purged or its id now belongs to another job.
+func loadChild(t *txn.Tx, parent, id record.JobID) *job.Job {
 	if c := t.Job(id); c != nil && bytes.Equal(c.Opts.Parent, parent[:]) {
 		return c
 	}
@@ -172,7 +172,7 @@ func compensateChildren(t *txn.Tx, by *job.Job, i uint32) {
 	for !t.Spent() {
 		if p.started-p.finished < maxParallelChildren {
 			if id, next, ok := childAt(t, by, i, p.startedAt); ok {
-				request(t, by, id)
+				compensateChild(t, by, id)
 				p.started, p.startedAt = p.started+1, next
 				continue
 			}
@@ -207,10 +207,10 @@ func childAt(t *txn.Tx, by *job.Job, i uint32, at dag.Cursor) (id record.JobID, 
 	return id, next, ok
 }
 
-// request cancels a child job if it is running, and starts its compensation. A retry of the
+// compensateChild cancels a child job if it is running, and starts its compensation. A retry of the
 // parent's compensation job also retries the child's.
-func request(t *txn.Tx, by *job.Job, id record.JobID) {
-	child := child(t, record.JobID(by.Opts.UndoOf), id)
+func compensateChild(t *txn.Tx, by *job.Job, id record.JobID) {
+	child := loadChild(t, record.JobID(by.Opts.UndoOf), id)
 	if child == nil {
 		return
 	}
@@ -243,7 +243,7 @@ func StepCleared(t *txn.Tx, j *job.Job, i uint32) {
 	}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
 		t.Spend(txn.KeyCost)
-		if child := child(t, j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
+		if child := loadChild(t, j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
 			revert(t, child)
 		}
 		return true
@@ -254,7 +254,7 @@ func StepCleared(t *txn.Tx, j *job.Job, i uint32) {
 // reports false and arranges for the step to be woken when it ends.
 func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (over bool) {
 	parent := record.JobID(by.Opts.UndoOf)
-	child := child(t, parent, id)
+	child := loadChild(t, parent, id)
 	if child == nil {
 		if note := t.Get(keyPurgedChild(parent, id)); note != nil {
 			p.reverted = p.reverted || note[0] != 0
@@ -264,7 +264,7 @@ func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (ov
 		return true
 	}
 	if !child.State.Ended() { // it was retried after its parent was purged
-		request(t, by, id)
+		compensateChild(t, by, id)
 	}
 	switch u := recordOf(t, child); {
 	case u.State == job.CompensationRunning:

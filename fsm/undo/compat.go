@@ -39,6 +39,6 @@ func (t Tx) JobHeld(j *job.Job) bool { return JobHeld(t.Core(), j) }
 
 func (t Tx) JobPurged(j *job.Job) { JobPurged(t.Core(), j) }
 
-func (t Tx) MayReopen(j *job.Job) *refusal.Refusal { return MayReopen(t.Core(), j) }
+func (t Tx) MayReopen(j *job.Job) *refusal.Refusal { return MayRunAgain(t.Core(), j) }
 
 func (t Tx) JobReopened(j *job.Job) { JobReopened(t.Core(), j) }

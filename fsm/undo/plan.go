@@ -164,10 +164,10 @@ func addTask(t *txn.Tx, j *job.Job, i uint32, doc *jsonList) (began bool, err er
 		return true, err
 	}
 	doc.open()
-	return true, write(t, j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
+	return true, writeUndoInput(t, j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
 }
 
-func write(t *txn.Tx, j *job.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
+func writeUndoInput(t *txn.Tx, j *job.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
 	var out []byte
 	if known {
 		if out, err = payload.ResultDoc(t, j, ref); err != nil {
@@ -184,7 +184,7 @@ func addItems(t *txn.Tx, j *job.Job, i uint32, of scope, doc *jsonList) (began b
 		effect, known := workflow.HadEffect(t, j, ref)
 		if effect && !(known && of.uncertainOnly) {
 			list.open()
-			err = write(t, j, ref, undone, item, known, list)
+			err = writeUndoInput(t, j, ref, undone, item, known, list)
 		}
 		return err == nil
 	})

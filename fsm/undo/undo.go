@@ -321,11 +321,6 @@ func MayRunAgain(r job.Reader, j *job.Job) *refusal.Refusal {
 	return job.ReadCompensation(r, j.ID).MayRetry(j.ID)
 }
 
-// MayReopen is MayRunAgain within the transaction.
-//
-// Deprecated: Use the function MayRunAgain.
-func MayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal { return MayRunAgain(t, j) }
-
 // JobReopened updates the compensation record when a job or its compensation job is retried.
 func JobReopened(t *txn.Tx, j *job.Job) {
 	id, state := j.ID, job.CompensationState(0)

@@ -172,9 +172,9 @@ const (
 // Origin returns the origin under which quotas should treat a submission with a unique key. It
 // changes nothing.
 //
-// A duplicate creates no job, so it is exempt from quotas (OfCluster). A submission that replaces
+// A duplicate creates no job, so it is exempt from quotas (FromCluster). A submission that replaces
 // an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
-// (OfMessage), which still limits the bytes that replaced jobs leave behind.
+// (FromWebhook), which still limits the bytes that replaced jobs leave behind.
 func Origin(t *txn.Tx, c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Origin {
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before

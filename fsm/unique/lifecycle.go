@@ -286,7 +286,7 @@ func beginDraining(t *txn.Tx, j *job.Job, h record.KeyHash, k *uniqueKey, cancel
 		isCanceling := g.Parental() && cancels && cancelingItems(t, j.ID, t.Now+1)
 		hasFamily := g.Parental() || j.Derived()
 		busy = isCanceling || (hasFamily && compensations(t, h) > 0)
-	// The next job must not overlap with one that it replaces, unless that has never started.
+	// The next job must not overlap with the holder. Under KEEP_LATEST, only a started holder counts.
 	case t.Since(meta.VersionQueueRules) && mayWait(t, u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
 		stopping = manage.StoppingJobs(t, j.ID)
 	}

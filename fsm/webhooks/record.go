@@ -243,7 +243,7 @@ func (h *hooks) touch(p *hookEndpoint) {
 
 // Flush writes the changed endpoints.
 func Flush(t *txn.Tx) {
-	h := memoryOf(t)
+	h := memoryOf(t.M)
 	for _, p := range h.changed {
 		p.dirty = false
 		if !p.deleted {
@@ -268,7 +268,7 @@ func Load(m *kernel.Machine) {
 	})
 }
 
-func memoryOf(t *txn.Tx) *hooks { return t.M.FeatureMemory(txn.MemoryWebhooks).(*hooks) }
+func memoryOf(m txn.MemoryOwner) *hooks { return m.FeatureMemory(txn.MemoryWebhooks).(*hooks) }
 
 func loadSource(t *txn.Tx, namespace, name string) *hookSource {
 	if b := t.Get(keySource(namespace, name)); b != nil {

@@ -16,8 +16,9 @@ func (d *Dispatcher) admitWork() {
 	// A trial that is running goes before one that is only awaited.
 	for _, running := range []bool{true, false} {
 		for _, s := range d.trialHosts {
+			isDue := func() bool { return s.host.Closed() && s.Live() && d.state.NowMS >= s.host.AdmitAtMS() }
 			switch {
-			case s.host.Isolating() != running || !s.host.Closed() || !s.Live() || d.state.NowMS < s.host.AdmitAtMS():
+			case s.host.Isolating() != running || !isDue():
 			case !slices.ContainsFunc(s.pooled(), full) && d.hostsRepeat(s):
 				for _, g := range s.pooled() {
 					closed[g.member.Pool()]++

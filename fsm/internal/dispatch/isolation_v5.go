@@ -67,9 +67,11 @@ func (d *Dispatcher) chooseHost(q *Queue, c *class, lengthMS int64) (host *SlotG
 		if !s.mayHost(c) || s.host.Running() || (full && !s.hasOneSlot()) {
 			continue
 		}
+		// A reserved host has started nothing for the length of a trial, so it is as good as empty.
 		if s.usedSlots() == 0 || (s.host.Reserved && g.hasIdleSlot() && d.state.NowMS >= s.host.SinceMS+lengthMS) {
 			return g, true
 		}
+		// The first reserved host stays the choice, so that no second one is drained for the same trial.
 		if host == nil || (!host.Session.host.Reserved && (s.host.Reserved || s.usedSlots() < host.Session.usedSlots())) {
 			host = g
 		}

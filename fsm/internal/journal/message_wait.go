@@ -112,7 +112,10 @@ func (f function) awaitedJobs(j *job.Job) (all []record.JobID) {
 		if other.task().State != record.TaskWaiting {
 			return
 		}
-		if isAncestor && (h.LacksRoom() || (len(other.awaitedCalls(h)) > 0 && job.WaitOf(f.t, other.ref).Signal == "")) {
+		awaitsOnlyCalls := func() bool {
+			return len(other.awaitedCalls(h)) > 0 && job.WaitOf(f.t, other.ref).Signal == ""
+		}
+		if isAncestor && (h.LacksRoom() || awaitsOnlyCalls()) {
 			all = append(all, f.j.ID)
 		}
 		for _, n := range h.Awaited[:min(len(h.Awaited), maxCycleJobs)] {

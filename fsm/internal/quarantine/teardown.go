@@ -60,7 +60,11 @@ func recordsIntact(t *txn.Tx, j *job.Job) bool {
 		})
 		if g := activeGroup(t, j, i); g != nil {
 			ref := record.TaskRef{Job: j.ID, Step: i, Shard: meta.GroupShard}
-			ok = ok && g.Live == live && g.Next <= g.Limit && g.Queued == (t.Get(txn.PositionOf(j, ref, g.Seq, g.Part, 0).Key(meta.GroupShard)) != nil)
+			isInLane := func() bool {
+				return t.Get(txn.PositionOf(j, ref, g.Seq, g.Part, 0).Key(meta.GroupShard)) != nil
+			}
+			countsAgree := g.Live == live && g.Next <= g.Limit
+			ok = ok && countsAgree && g.Queued == isInLane()
 		}
 		for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
 			if !job.IsDone(j.Steps[d].State) {

@@ -83,7 +83,7 @@ func JobCreated(t *txn.Tx, j *job.Job) {
 		return
 	}
 	parent := t.Job(at.Job)
-	mayReplace := parent != nil && parent.Streams && parent.Round > 0 // only a retry replaces a child
+	mayReplace := parent != nil && parent.Streams && parent.Round > 0 // a first run has no earlier child
 	if !mayReplace || parentOf(t, j) == nil {
 		return
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Feature packages use these methods instead of the fields of kernel.Machine, which stay exported
-// only because they were released. TestFeatures_DoNotUseMachineFields enforces that.
+// Feature packages use these methods instead of the fields of Env, which kernel.Machine embeds.
+// TestFeatures_DoNotUseMachineFields enforces that.
 
 // Counters returns the cluster's counters for reading and incrementing.
 func (t *Tx) Counters() *meta.Counters { return &t.M.State.Counters }

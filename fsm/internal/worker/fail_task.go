@@ -135,7 +135,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	retry := cmp.Or(a.policy, &j.Plan.Steps[ref.Step].Retry)
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
-	gaveUp := (permanent || discard) && !a.exhausted // by the handler's choice, not for lack of attempts
+	gaveUp := (permanent || discard) && !a.exhausted // because of the error, not for lack of attempts
 	rejected := gaveUp && uncertain.Rejects(a.err)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
 		uncertain.Note(t, j, ref, uncertain.Failed)

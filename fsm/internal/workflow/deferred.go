@@ -85,8 +85,8 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 		if j.State.Ended() {
 			return
 		}
-		inactive := s.State == record.TaskBlocked || s.State == record.TaskScheduled
-		if !inactive || j.Delayed(uint32(i)) || !isReady(t, j, uint32(i)) {
+		activated := s.State != record.TaskBlocked && s.State != record.TaskScheduled
+		if activated || j.Delayed(uint32(i)) || !isReady(t, j, uint32(i)) {
 			continue
 		}
 		if t.Spent() {
