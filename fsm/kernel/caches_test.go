@@ -57,7 +57,7 @@ func TestHead_FindsKeysWrittenBelowTheFloor(t *testing.T) {
 	var live []byte
 	for _, b := range []byte{5, 7, 5, 3, 3, 7, 9, 1, 9, 1, 255, 0, 0} {
 		h.Apply()
-		tx, key := h.M.Current(), []byte{record.TagDeed, b}
+		tx, key := h.M.Tx, []byte{record.TagDeed, b}
 		if i, found := slices.BinarySearch(live, b); found {
 			tx.Del(key)
 			live = slices.Delete(live, i, i+1)

@@ -103,7 +103,7 @@ func TestReusedID_IsLeftAloneByOlderTimers(t *testing.T) {
 		id := fsmtest.JobID("x")
 		b := newBuggy(t, func(m *kernel.Machine, op string, _ record.JobID) {
 			if op == "LogTask" {
-				m.Current().SetTimer(m.Current().Now+1, duty, record.TaskRef{Job: id})
+				m.Tx.SetTimer(m.Tx.Now+1, duty, record.TaskRef{Job: id})
 			}
 		})
 		later := fsmtest.Submit("x", fsmtest.Chain(t, 1), `1`)
@@ -131,16 +131,16 @@ func TestGraphError_KeepsItsTextBelowVersion5(t *testing.T) {
 	h.M.Opts.CheckInvariants = false // checking them would close the transaction
 	const advice = " bytes, the limit is 1048576: pass large constants as the job's input"
 	h.Apply(kernel.FinishUpgrade(meta.Version4))
-	if _, err := h.M.Current().Graph(job.GraphHashOf(large), large); err.Error() != "dag: the encoded graph has 1048578"+advice {
+	if _, err := h.M.Tx.Graph(job.GraphHashOf(large), large); err.Error() != "dag: the encoded graph has 1048578"+advice {
 		t.Errorf("decoding at version 4: %v", err)
 	}
-	if got := h.M.Current().GraphError(building).Error(); !strings.HasPrefix(got, "dag: the graph takes 1048") ||
+	if got := h.M.Tx.GraphError(building).Error(); !strings.HasPrefix(got, "dag: the graph takes 1048") ||
 		!strings.HasSuffix(got, advice) {
 		t.Errorf("building at version 4: %s", got)
 	}
 	h.Apply(kernel.FinishUpgrade(meta.Version5))
 	for _, err := range []error{decoding, building} {
-		if got := h.M.Current().GraphError(err).Error(); !strings.Contains(got, "(1 MiB): replace long runs of steps") {
+		if got := h.M.Tx.GraphError(err).Error(); !strings.Contains(got, "(1 MiB): replace long runs of steps") {
 			t.Errorf("at version 5: %s", got)
 		}
 	}
