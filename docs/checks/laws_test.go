@@ -16,7 +16,7 @@ var testName = regexp.MustCompile("`([a-z][a-z/-]*)\\.((?:Test|Fuzz)[A-Za-z0-9_]
 var testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Za-z0-9_]*)\(`)
 
 // laws is how many there are: none goes without notice.
-const laws = 65
+const laws = 66
 
 func TestLaws_NamedTestsExist(t *testing.T) {
 	exist := map[string]bool{}
