@@ -33,15 +33,8 @@ type Tx struct {
 // Deprecated: Use the field Tx.
 func (t *Tx) Core() *txn.Tx { return t.Tx }
 
-// Current returns the open transaction, or nil.
-//
 // Deprecated: Use the field Tx.
-func (m *Machine) Current() *Tx {
-	if m.Tx == nil {
-		return nil
-	}
-	return &Tx{Tx: m.Tx, M: m}
-}
+func (m *Machine) Current() *Tx { return &Tx{Tx: m.Tx, M: m} }
 
 // Deprecated: These are internal to the state machine. Package fsm has those that the server uses.
 type (
