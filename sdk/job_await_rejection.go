@@ -6,8 +6,6 @@ import (
 	"reflect"
 	"runtime"
 	"time"
-
-	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // A node can reject the stream of awaited jobs, usually because the client's token has expired. The
@@ -37,12 +35,16 @@ type rejection struct {
 // since, or a node that sends no keep-alive messages has accepted the stream.
 func (r *rejection) isCurrent() bool { return r.err != nil && time.Since(r.at) < deniedTimeout }
 
-// isInterruptedBy reports whether a transient error at a node shows an outage, in which a rejection
-// proves little. Two errors do not. The client also tries addresses that it cannot reach. And a
-// follower takes 2 s to reject an unknown token, so behind a proxy most tries time out.
-func (r *rejection) isInterruptedBy(node string, err error) bool {
-	_, responded := errors.AsType[*APIError](err)
-	return responded || (node == r.node && !errors.Is(err, wire.ErrSilent))
+// isInterruptedBy reports whether a transient failure at a node shows an outage, in which a rejection
+// proves little: a node has said so, or the address that gave the rejection cannot be reached.
+//
+// Other failures come with any lasting rejection. A node hangs up on the open request that it rejects,
+// so some tries see only a broken connection. A follower takes 2 s to reject an unknown token, so
+// behind a proxy most tries time out. And the client also tries addresses that it can never reach.
+func (r *rejection) isInterruptedBy(node string, v verdict) bool {
+	_, responded := errors.AsType[*APIError](v.err)
+	neverArrived := !v.unknown
+	return responded || (node == r.node && neverArrived)
 }
 
 // noteFailure records why the stream has ended. It logs a rejection, and ends the waits that have
@@ -62,7 +64,7 @@ func (a *awaiter) recordFailure(node string, v verdict) (log bool, deniedFor tim
 	defer a.mu.Unlock()
 	r := &a.rejection
 	if !v.final {
-		if r.isInterruptedBy(node, v.err) {
+		if r.isInterruptedBy(node, v) {
 			r.deniedSince = time.Time{}
 		}
 		return false, 0
