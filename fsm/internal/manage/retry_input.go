@@ -57,8 +57,8 @@ func CompareInput(
 		reads := !keepsOwnInput && diff.affects(&s.Input)
 		tests := slices.ContainsFunc(s.When, func(when dag.Condition) bool { return diff.affects(&when.Of) })
 		waits := s.Until != nil && diff.affects(s.Until)
-		steers := tests || waits // the input decides whether or when the step runs
-		if c.FirstReader == "" && (reads || steers) {
+		gates := tests || waits // the input decides whether or when the step runs
+		if c.FirstReader == "" && (reads || gates) {
 			c.FirstReader = s.Name
 		}
 		changed, outdated := reads, reads
@@ -73,7 +73,7 @@ func CompareInput(
 			c.Outdated[i] = h.Succeeded
 		}
 		if runs && !s.Finally { // a cleanup that gets the new input has corrected nothing
-			c.Read = c.Read || changed || steers
+			c.Read = c.Read || changed || gates
 		}
 	}
 	return c, nil
