@@ -3062,11 +3062,12 @@ func (x *BackfillSchedule) GetToMs() int64 {
 }
 
 type CancelJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Job            []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Reason         string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	NoCompensation bool                   `protobuf:"varint,3,opt,name=no_compensation,json=noCompensation,proto3" json:"no_compensation,omitempty"` // the effects of the job and its attached descendants stay; from version 11
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CancelJob) Reset() {
@@ -3113,12 +3114,21 @@ func (x *CancelJob) GetReason() string {
 	return ""
 }
 
+func (x *CancelJob) GetNoCompensation() bool {
+	if x != nil {
+		return x.NoCompensation
+	}
+	return false
+}
+
 type RetryJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	From          *JournalCut            `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`      // from version 7
-	Resend        bool                   `protobuf:"varint,3,opt,name=resend,proto3" json:"resend,omitempty"` // with from: changed messages are sent; from version 8
-	Input         []byte                 `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`    // without from: the job's new input, as JSON; from version 10
+	From          *JournalCut            `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`                         // from version 7
+	Resend        bool                   `protobuf:"varint,3,opt,name=resend,proto3" json:"resend,omitempty"`                    // with from: changed messages are sent; from version 8
+	Input         []byte                 `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`                       // without from: the job's new input, as JSON; from version 10
+	Step          string                 `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`                         // with input: that is the input of this step; from version 11
+	NoEffect      []string               `protobuf:"bytes,6,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"` // without from: steps that the operator has found to have had none; likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3177,6 +3187,20 @@ func (x *RetryJob) GetResend() bool {
 func (x *RetryJob) GetInput() []byte {
 	if x != nil {
 		return x.Input
+	}
+	return nil
+}
+
+func (x *RetryJob) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RetryJob) GetNoEffect() []string {
+	if x != nil {
+		return x.NoEffect
 	}
 	return nil
 }
@@ -4787,9 +4811,10 @@ type FailTask struct {
 	// The step of a durable function that failed; from version 6. If the task has no attempt left,
 	// the error is recorded as this entry and the function continues.
 	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
-	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`                // as in apiv1.Failure; from version 7
-	MaxAttempts   uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"` // as in apiv1.Failure; from version 7
-	Begun         *BegunStep     `protobuf:"bytes,54,opt,name=begun,proto3" json:"begun,omitempty"`                                 // from version 8
+	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`                      // as in apiv1.Failure; from version 7
+	MaxAttempts   uint32         `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`       // as in apiv1.Failure; from version 7
+	Begun         *BegunStep     `protobuf:"bytes,54,opt,name=begun,proto3" json:"begun,omitempty"`                                       // from version 8
+	UnreachableMs int64          `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"` // as in apiv1.Failure; from version 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4934,6 +4959,13 @@ func (x *FailTask) GetBegun() *BegunStep {
 		return x.Begun
 	}
 	return nil
+}
+
+func (x *FailTask) GetUnreachableMs() int64 {
+	if x != nil {
+		return x.UnreachableMs
+	}
+	return 0
 }
 
 type Error struct {
@@ -8523,15 +8555,18 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
 	"\afrom_ms\x18\x03 \x01(\x03R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x04 \x01(\x03R\x04toMs\"5\n" +
+	"\x05to_ms\x18\x04 \x01(\x03R\x04toMs\"^\n" +
 	"\tCancelJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"z\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12'\n" +
+	"\x0fno_compensation\x18\x03 \x01(\bR\x0enoCompensation\"\xab\x01\n" +
 	"\bRetryJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\x12\x16\n" +
 	"\x06resend\x18\x03 \x01(\bR\x06resend\x12\x14\n" +
-	"\x05input\x18\x04 \x01(\fR\x05input\"\x1c\n" +
+	"\x05input\x18\x04 \x01(\fR\x05input\x12\x12\n" +
+	"\x04step\x18\x05 \x01(\tR\x04step\x12\x1b\n" +
+	"\tno_effect\x18\x06 \x03(\tR\bnoEffect\"\x1c\n" +
 	"\bPurgeJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\"z\n" +
 	"\bStartJob\x12\x10\n" +
@@ -8656,7 +8691,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xaf\x04\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xd6\x04\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8673,7 +8708,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04step\x184 \x01(\v2\x1d.fanfold.fsm.v1.JournalRecordR\x04step\x12\x17\n" +
 	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
 	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\x12/\n" +
-	"\x05begun\x186 \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\"{\n" +
+	"\x05begun\x186 \x01(\v2\x19.fanfold.fsm.v1.BegunStepR\x05begun\x12%\n" +
+	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\"{\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +

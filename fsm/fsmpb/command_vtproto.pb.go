@@ -620,6 +620,13 @@ func (m *FailTask) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xa2
 	}
+	if m.UnreachableMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.UnreachableMs))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
+	}
 	if m.MaxAttempts != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MaxAttempts))
 		i--
@@ -1620,6 +1627,9 @@ func (m *FailTask) SizeVT() (n int) {
 	}
 	if m.MaxAttempts != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.MaxAttempts))
+	}
+	if m.UnreachableMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.UnreachableMs))
 	}
 	if m.Step != nil {
 		l = m.Step.SizeVT()
@@ -3640,6 +3650,25 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.MaxAttempts |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnreachableMs", wireType)
+			}
+			m.UnreachableMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UnreachableMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -7308,6 +7337,25 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.MaxAttempts |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnreachableMs", wireType)
+			}
+			m.UnreachableMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UnreachableMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

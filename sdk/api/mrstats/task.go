@@ -102,7 +102,7 @@ func (c Counters) List() []Counter {
 // Task is the member "stats" of a map or reduce task's result.
 type Task struct {
 	Counters  Counters `json:"counters,omitzero"`
-	Input     string   `json:"input,omitempty"` // describes a map task's split
+	Input     string   `json:"input,omitempty"` // a map task's split, or a reducer's largest key
 	Worker    string   `json:"worker,omitempty"`
 	StartedMS int64    `json:"started_ms,omitempty"` // Unix time on the worker's clock
 	TookMS    int64    `json:"took_ms,omitempty"`

@@ -37,6 +37,12 @@ func (n *node) SubmitJobs(
 	return res, err
 }
 
+func (n *node) CancelJob(
+	ctx context.Context, r *connect.Request[apiv1.CancelJobRequest],
+) (*connect.Response[apiv1.CancelJobResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.CancelJob)
+}
+
 func (n *node) CreateLink(
 	ctx context.Context, r *connect.Request[apiv1.CreateLinkRequest],
 ) (*connect.Response[apiv1.CreateLinkResponse], error) {
@@ -92,6 +98,12 @@ func (n *node) RetryJob(
 	ctx context.Context, r *connect.Request[apiv1.RetryJobRequest],
 ) (*connect.Response[apiv1.RetryJobResponse], error) {
 	return checked(ctx, n, r, n.FanfoldClient.RetryJob)
+}
+
+func (n *node) RetryJobWithInput(
+	ctx context.Context, r *connect.Request[apiv1.RetryJobWithInputRequest],
+) (*connect.Response[apiv1.RetryJobResponse], error) {
+	return checked(ctx, n, r, n.FanfoldClient.RetryJobWithInput)
 }
 
 func (n *node) SendSignal(

@@ -251,4 +251,21 @@ var rows = []Row{
 		Since: 10, Before: Pass, Feature: "an older node lists a group for each address, which selects what it counts",
 		Fields: []string{"ListDeadGroupsRequest.ignore_addresses", "ListRetriesRequest.ignore_addresses"},
 	},
+
+	{
+		Since: 11, Before: Reject, client: askCluster, Feature: "retries that name a step",
+		Fields: []string{
+			"RetryJobWithInputRequest.step", "RetryJobWithInputRequest.no_effect",
+			"PreviewRerunRequest.retry_step", "PreviewRerunRequest.retry_no_effect",
+		},
+	},
+	{
+		Since: 11, Before: Reject, client: askCluster, Feature: "cancellations without compensation",
+		Fields: []string{"CancelJobRequest.no_compensation"},
+	},
+	{Since: 11, Before: Drop, Fields: []string{"Failure.unreachable_ms"}},
+	{
+		Since: 11, Before: Pass, Feature: "drains of a chaos test, which an older node never sends",
+		Fields: []string{"Hello.accepts_drain"},
+	},
 }

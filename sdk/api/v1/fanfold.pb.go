@@ -2155,12 +2155,15 @@ func (x *WatchJobResponse) GetView() *ListShownResponse {
 }
 
 type CancelJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Reason    string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Namespace string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Keeps the effects of the job and of its attached descendants. Finally steps still run. It needs
+	// the role operate. From cluster version 11.
+	NoCompensation bool `protobuf:"varint,4,opt,name=no_compensation,json=noCompensation,proto3" json:"no_compensation,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CancelJobRequest) Reset() {
@@ -2212,6 +2215,13 @@ func (x *CancelJobRequest) GetNamespace() string {
 		return x.Namespace
 	}
 	return ""
+}
+
+func (x *CancelJobRequest) GetNoCompensation() bool {
+	if x != nil {
+		return x.NoCompensation
+	}
+	return false
 }
 
 type CancelJobResponse struct {
@@ -3427,6 +3437,7 @@ type Hello struct {
 	// For the held attempts that have appended to output streams. If a restore has lost some of those
 	// appends, the session is not resumed, so that no task succeeds without its values.
 	Appends       []*AppendCount `protobuf:"bytes,95,rep,name=appends,proto3" json:"appends,omitempty"`
+	AcceptsDrain  bool           `protobuf:"varint,96,opt,name=accepts_drain,json=acceptsDrain,proto3" json:"accepts_drain,omitempty"` // the worker knows the cause DRAIN of a Revoke
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3585,6 +3596,13 @@ func (x *Hello) GetAppends() []*AppendCount {
 		return x.Appends
 	}
 	return nil
+}
+
+func (x *Hello) GetAcceptsDrain() bool {
+	if x != nil {
+		return x.AcceptsDrain
+	}
+	return false
 }
 
 // AppendCount says how many calls of AppendStream by an attempt have succeeded.
@@ -3953,7 +3971,10 @@ type Failure struct {
 	// For this failure, a higher limit on attempts than the retry policy's. From cluster version 7.
 	// With permanent, it says that the worker's own policy allows no further attempt. Unlike other
 	// permanent failures, this one may have had its effect.
-	MaxAttempts   uint32 `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	MaxAttempts uint32 `protobuf:"varint,39,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// If positive, the attempt has waited this long for a service that this worker cannot reach. It does
+	// not count until the task's waits total five minutes. From cluster version 11.
+	UnreachableMs int64 `protobuf:"varint,40,opt,name=unreachable_ms,json=unreachableMs,proto3" json:"unreachable_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4068,6 +4089,13 @@ func (x *Failure) GetHeldAt() uint64 {
 func (x *Failure) GetMaxAttempts() uint32 {
 	if x != nil {
 		return x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *Failure) GetUnreachableMs() int64 {
+	if x != nil {
+		return x.UnreachableMs
 	}
 	return 0
 }
@@ -4635,10 +4663,12 @@ func (x *Ack) GetPaused() bool {
 }
 
 type Revoke struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
-	Cause         string                 `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`    // JOB_CANCELED, JOB_FAILED, LEASE_LOST
-	Reason        string                 `protobuf:"bytes,50,opt,name=reason,proto3" json:"reason,omitempty"` // the cancellation reason, or the step that failed
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fence *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// JOB_CANCELED, JOB_FAILED, LEASE_LOST. Only `fanfold chaos app` sends DRAIN, and only after
+	// Hello.accepts_drain: the worker keeps the lease, and interrupts the attempt as in a shutdown.
+	Cause         string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	Reason        string `protobuf:"bytes,50,opt,name=reason,proto3" json:"reason,omitempty"` // the cancellation reason, or the step that failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5710,11 +5740,12 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x10WatchJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x121\n" +
-	"\x04view\x18\x03 \x01(\v2\x1d.fanfold.v1.ListShownResponseR\x04view\"X\n" +
+	"\x04view\x18\x03 \x01(\v2\x1d.fanfold.v1.ListShownResponseR\x04view\"\x81\x01\n" +
 	"\x10CancelJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
-	"\tnamespace\x18\x03 \x01(\tR\tnamespace\"?\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12'\n" +
+	"\x0fno_compensation\x18\x04 \x01(\bR\x0enoCompensation\"?\n" +
 	"\x11CancelJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"k\n" +
@@ -5801,7 +5832,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
 	"\x05lines\x18\x03 \x03(\v2\x13.fanfold.v1.LogLineR\x05lines\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\rR\adropped\"\x8a\x05\n" +
+	"\adropped\x18\x04 \x01(\rR\adropped\"\xaf\x05\n" +
 	"\x05Hello\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
 	"\x04held\x18\x02 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12\x1c\n" +
@@ -5820,7 +5851,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bsequence\x18\\ \x01(\x04R\bsequence\x12.\n" +
 	"\x13reports_lost_leases\x18] \x01(\bR\x11reportsLostLeases\x12\x18\n" +
 	"\asignals\x18^ \x01(\tR\asignals\x121\n" +
-	"\aappends\x18_ \x03(\v2\x17.fanfold.v1.AppendCountR\aappends\x1a9\n" +
+	"\aappends\x18_ \x03(\v2\x17.fanfold.v1.AppendCountR\aappends\x12#\n" +
+	"\raccepts_drain\x18` \x01(\bR\facceptsDrain\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"r\n" +
@@ -5848,7 +5880,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x12-\n" +
 	"\x05begun\x18\b \x01(\v2\x17.fanfold.v1.JournalStepR\x05begunB\t\n" +
-	"\aoutcome\"\x85\x03\n" +
+	"\aoutcome\"\xac\x03\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -5861,7 +5893,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\x12-\n" +
 	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\x12\x17\n" +
 	"\aheld_at\x185 \x01(\x04R\x06heldAt\x12!\n" +
-	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\"\x91\x02\n" +
+	"\fmax_attempts\x18' \x01(\rR\vmaxAttempts\x12%\n" +
+	"\x0eunreachable_ms\x18( \x01(\x03R\runreachableMs\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +

@@ -842,6 +842,18 @@ func (m *Hello) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.AcceptsDrain {
+		i--
+		if m.AcceptsDrain {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x6
+		i--
+		dAtA[i] = 0x80
+	}
 	if len(m.Appends) > 0 {
 		for iNdEx := len(m.Appends) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Appends[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -1402,6 +1414,13 @@ func (m *Failure) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3
 		i--
 		dAtA[i] = 0xa2
+	}
+	if m.UnreachableMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.UnreachableMs))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xc0
 	}
 	if m.MaxAttempts != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MaxAttempts))
@@ -2920,6 +2939,9 @@ func (m *Hello) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.AcceptsDrain {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3096,6 +3118,9 @@ func (m *Failure) SizeVT() (n int) {
 	}
 	if m.MaxAttempts != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.MaxAttempts))
+	}
+	if m.UnreachableMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.UnreachableMs))
 	}
 	if m.Step != nil {
 		l = m.Step.SizeVT()
@@ -6046,6 +6071,26 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 96:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AcceptsDrain", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.AcceptsDrain = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -7065,6 +7110,25 @@ func (m *Failure) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.MaxAttempts |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 40:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field UnreachableMs", wireType)
+			}
+			m.UnreachableMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.UnreachableMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

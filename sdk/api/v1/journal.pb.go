@@ -279,14 +279,19 @@ type JournalEntry struct {
 	Winner uint32   `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"` // first: the position of the case that has won, from 0
 	Sum    uint64   `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`       // the worker's checksum of a call's input or of the cases
 	// written by newer code, in the middle of the recorded entries; a marker: code may pass over it
-	Added         bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`
-	Won           *JournalCase `protobuf:"bytes,18,opt,name=won,proto3" json:"won,omitempty"`                               // first: the case that has won
-	TookMs        int64        `protobuf:"varint,19,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`          // step: the duration of its last attempt; 0: unknown
-	DelayMs       *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
-	Order         uint64       `protobuf:"varint,21,opt,name=order,proto3" json:"order,omitempty"`                          // call: ascends in the order in which calls have finished
-	Copied        bool         `protobuf:"varint,22,opt,name=copied,proto3" json:"copied,omitempty"`                        // a fork has taken it over from another job
-	Question      []byte       `protobuf:"bytes,23,opt,name=question,proto3" json:"question,omitempty"`                     // question: as in JournalRecord
-	Undoable      bool         `protobuf:"varint,24,opt,name=undoable,proto3" json:"undoable,omitempty"`                    // call: its child job may have something to compensate
+	Added    bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`
+	Won      *JournalCase `protobuf:"bytes,18,opt,name=won,proto3" json:"won,omitempty"`                               // first: the case that has won
+	TookMs   int64        `protobuf:"varint,19,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`          // step: the duration of its last attempt; 0: unknown
+	DelayMs  *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
+	Order    uint64       `protobuf:"varint,21,opt,name=order,proto3" json:"order,omitempty"`                          // call: ascends in the order in which calls have finished
+	Copied   bool         `protobuf:"varint,22,opt,name=copied,proto3" json:"copied,omitempty"`                        // a fork has taken it over from another job, or it is kept
+	Question []byte       `protobuf:"bytes,23,opt,name=question,proto3" json:"question,omitempty"`                     // question: as in JournalRecord
+	Undoable bool         `protobuf:"varint,24,opt,name=undoable,proto3" json:"undoable,omitempty"`                    // call: its child job may have something to compensate
+	// It was recorded before a retry corrected the function's input, so a replay may pass it another
+	// one. copied is then set too, which tells older workers the same.
+	Kept bool `protobuf:"varint,25,opt,name=kept,proto3" json:"kept,omitempty"`
+	// It is kept, and follows a failure that the retry runs again. A replay may never reach it.
+	Skippable     bool `protobuf:"varint,26,opt,name=skippable,proto3" json:"skippable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -485,6 +490,20 @@ func (x *JournalEntry) GetQuestion() []byte {
 func (x *JournalEntry) GetUndoable() bool {
 	if x != nil {
 		return x.Undoable
+	}
+	return false
+}
+
+func (x *JournalEntry) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
+}
+
+func (x *JournalEntry) GetSkippable() bool {
+	if x != nil {
+		return x.Skippable
 	}
 	return false
 }
@@ -795,7 +814,7 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\x0eBufferedSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\x87\x05\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\xb9\x05\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -825,7 +844,9 @@ const file_v1_journal_proto_rawDesc = "" +
 	"\x05order\x18\x15 \x01(\x04R\x05order\x12\x16\n" +
 	"\x06copied\x18\x16 \x01(\bR\x06copied\x12\x1a\n" +
 	"\bquestion\x18\x17 \x01(\fR\bquestion\x12\x1a\n" +
-	"\bundoable\x18\x18 \x01(\bR\bundoableB\v\n" +
+	"\bundoable\x18\x18 \x01(\bR\bundoable\x12\x12\n" +
+	"\x04kept\x18\x19 \x01(\bR\x04kept\x12\x1c\n" +
+	"\tskippable\x18\x1a \x01(\bR\tskippableB\v\n" +
 	"\t_delay_ms\"\xb6\x02\n" +
 	"\x12ListJournalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +

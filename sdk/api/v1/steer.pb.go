@@ -517,6 +517,7 @@ type ChangeInputResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Note          string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"` // a warning, such as that a step may have had its effect with the old input
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,11 +566,23 @@ func (x *ChangeInputResponse) GetIndex() uint64 {
 	return 0
 }
 
+func (x *ChangeInputResponse) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 type RetryJobWithInputRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Input         *Value                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"` // inline, so at most 256 KiB
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Input     *Value                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"` // inline, so at most 256 KiB; may be absent if no_effect is set
+	// The input is that of this step, and not the job's. From cluster version 11.
+	Step string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	// Steps that have had no effect, although the cluster cannot tell. They are named as in the
+	// error that asks for them. At most 1,000. From cluster version 11.
+	NoEffect      []string `protobuf:"bytes,5,rep,name=no_effect,json=noEffect,proto3" json:"no_effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +634,20 @@ func (x *RetryJobWithInputRequest) GetNamespace() string {
 func (x *RetryJobWithInputRequest) GetInput() *Value {
 	if x != nil {
 		return x.Input
+	}
+	return nil
+}
+
+func (x *RetryJobWithInputRequest) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RetryJobWithInputRequest) GetNoEffect() []string {
+	if x != nil {
+		return x.NoEffect
 	}
 	return nil
 }
@@ -778,9 +805,11 @@ type PreviewRerunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Fork          *ForkPreview           `protobuf:"bytes,3,opt,name=fork,proto3" json:"fork,omitempty"`                               // set: preview a fork; absent: preview a retry
-	RetryFrom     string                 `protobuf:"bytes,4,opt,name=retry_from,json=retryFrom,proto3" json:"retry_from,omitempty"`    // as RetryJobRequest.from
-	RetryInput    *Value                 `protobuf:"bytes,5,opt,name=retry_input,json=retryInput,proto3" json:"retry_input,omitempty"` // as RetryJobWithInputRequest.input
+	Fork          *ForkPreview           `protobuf:"bytes,3,opt,name=fork,proto3" json:"fork,omitempty"`                                          // set: preview a fork; absent: preview a retry
+	RetryFrom     string                 `protobuf:"bytes,4,opt,name=retry_from,json=retryFrom,proto3" json:"retry_from,omitempty"`               // as RetryJobRequest.from
+	RetryInput    *Value                 `protobuf:"bytes,5,opt,name=retry_input,json=retryInput,proto3" json:"retry_input,omitempty"`            // as RetryJobWithInputRequest.input
+	RetryStep     string                 `protobuf:"bytes,6,opt,name=retry_step,json=retryStep,proto3" json:"retry_step,omitempty"`               // as RetryJobWithInputRequest.step
+	RetryNoEffect []string               `protobuf:"bytes,7,rep,name=retry_no_effect,json=retryNoEffect,proto3" json:"retry_no_effect,omitempty"` // as RetryJobWithInputRequest.no_effect
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -846,6 +875,20 @@ func (x *PreviewRerunRequest) GetRetryFrom() string {
 func (x *PreviewRerunRequest) GetRetryInput() *Value {
 	if x != nil {
 		return x.RetryInput
+	}
+	return nil
+}
+
+func (x *PreviewRerunRequest) GetRetryStep() string {
+	if x != nil {
+		return x.RetryStep
+	}
+	return ""
+}
+
+func (x *PreviewRerunRequest) GetRetryNoEffect() []string {
+	if x != nil {
+		return x.RetryNoEffect
 	}
 	return nil
 }
@@ -917,9 +960,10 @@ type PreviewRerunResponse struct {
 	Partial bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"` // some child jobs are not listed: the limit is 1,000 of their steps
 	Index   uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// The texts of the other fields may change. A fork has only warnings.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
-	Signals       []string `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
-	UnsafeRewind  bool     `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
+	Warnings      []string    `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // such as the effects that it repeats and the compensations that it drops
+	Signals       []string    `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`                                // the signals that return and are received again; after 100, the number of the others
+	UnsafeRewind  bool        `protobuf:"varint,6,opt,name=unsafe_rewind,json=unsafeRewind,proto3" json:"unsafe_rewind,omitempty"` // the rewind may repeat an effect or drop a compensation: do not suggest it
+	Repair        *RepairHint `protobuf:"bytes,7,opt,name=repair,proto3" json:"repair,omitempty"`                                  // for a plain retry, from cluster version 11; absent if no input can be corrected
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,6 +1040,143 @@ func (x *PreviewRerunResponse) GetUnsafeRewind() bool {
 	return false
 }
 
+func (x *PreviewRerunResponse) GetRepair() *RepairHint {
+	if x != nil {
+		return x.Repair
+	}
+	return nil
+}
+
+// RepairHint says which input reaches the step that has failed a job.
+type RepairHint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`         // the job to retry: the failed job, or one of its descendants
+	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`       // for RetryJobWithInputRequest.step; may be ""
+	Input         []byte                 `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // the present input, as JSON; empty if it is larger than 256 KiB
+	Unknown       []*UnknownOutcome      `protobuf:"bytes,4,rep,name=unknown,proto3" json:"unknown,omitempty"` // what to look up before that input may change
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RepairHint) Reset() {
+	*x = RepairHint{}
+	mi := &file_v1_steer_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairHint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairHint) ProtoMessage() {}
+
+func (x *RepairHint) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_steer_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairHint.ProtoReflect.Descriptor instead.
+func (*RepairHint) Descriptor() ([]byte, []int) {
+	return file_v1_steer_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RepairHint) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *RepairHint) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *RepairHint) GetInput() []byte {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *RepairHint) GetUnknown() []*UnknownOutcome {
+	if x != nil {
+		return x.Unknown
+	}
+	return nil
+}
+
+// UnknownOutcome is a step that may have had its effect, although it has not succeeded.
+type UnknownOutcome struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`     // for RetryJobWithInputRequest.no_effect
+	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`       // its idempotency key, or what its keys begin with
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // text that may change
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnknownOutcome) Reset() {
+	*x = UnknownOutcome{}
+	mi := &file_v1_steer_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnknownOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnknownOutcome) ProtoMessage() {}
+
+func (x *UnknownOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_steer_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnknownOutcome.ProtoReflect.Descriptor instead.
+func (*UnknownOutcome) Descriptor() ([]byte, []int) {
+	return file_v1_steer_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *UnknownOutcome) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *UnknownOutcome) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *UnknownOutcome) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // RerunStep says what a retry or a fork would do with one step.
 type RerunStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1015,7 +1196,7 @@ type RerunStep struct {
 
 func (x *RerunStep) Reset() {
 	*x = RerunStep{}
-	mi := &file_v1_steer_proto_msgTypes[15]
+	mi := &file_v1_steer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1208,7 @@ func (x *RerunStep) String() string {
 func (*RerunStep) ProtoMessage() {}
 
 func (x *RerunStep) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_steer_proto_msgTypes[15]
+	mi := &file_v1_steer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1221,7 @@ func (x *RerunStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunStep.ProtoReflect.Descriptor instead.
 func (*RerunStep) Descriptor() ([]byte, []int) {
-	return file_v1_steer_proto_rawDescGZIP(), []int{15}
+	return file_v1_steer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RerunStep) GetName() string {
@@ -1132,14 +1313,17 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\tR\x04step\x12'\n" +
-	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\"A\n" +
+	"\x05input\x18\x04 \x01(\v2\x11.fanfold.v1.ValueR\x05input\"U\n" +
 	"\x13ChangeInputResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"q\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\"\xa2\x01\n" +
 	"\x18RetryJobWithInputRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12'\n" +
-	"\x05input\x18\x03 \x01(\v2\x11.fanfold.v1.ValueR\x05input\"\xab\x02\n" +
+	"\x05input\x18\x03 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x1b\n" +
+	"\tno_effect\x18\x05 \x03(\tR\bnoEffect\"\xab\x02\n" +
 	"\x0eForkJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1153,7 +1337,7 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"7\n" +
 	"\x0fForkJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xc3\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x8a\x02\n" +
 	"\x13PreviewRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12+\n" +
@@ -1161,21 +1345,35 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\n" +
 	"retry_from\x18\x04 \x01(\tR\tretryFrom\x122\n" +
 	"\vretry_input\x18\x05 \x01(\v2\x11.fanfold.v1.ValueR\n" +
-	"retryInput\"\xc6\x01\n" +
+	"retryInput\x12\x1d\n" +
+	"\n" +
+	"retry_step\x18\x06 \x01(\tR\tretryStep\x12&\n" +
+	"\x0fretry_no_effect\x18\a \x03(\tR\rretryNoEffect\"\xc6\x01\n" +
 	"\vForkPreview\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12'\n" +
 	"\x05input\x18\x02 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12>\n" +
 	"\aresults\x18\x03 \x03(\v2$.fanfold.v1.ForkPreview.ResultsEntryR\aresults\x1a:\n" +
 	"\fResultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xce\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfe\x01\n" +
 	"\x14PreviewRerunResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.fanfold.v1.RerunStepR\x05steps\x12\x18\n" +
 	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12\x18\n" +
 	"\asignals\x18\x05 \x03(\tR\asignals\x12#\n" +
-	"\runsafe_rewind\x18\x06 \x01(\bR\funsafeRewind\"\xce\x01\n" +
+	"\runsafe_rewind\x18\x06 \x01(\bR\funsafeRewind\x12.\n" +
+	"\x06repair\x18\a \x01(\v2\x16.fanfold.v1.RepairHintR\x06repair\"~\n" +
+	"\n" +
+	"RepairHint\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x12\x14\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x124\n" +
+	"\aunknown\x18\x04 \x03(\v2\x1a.fanfold.v1.UnknownOutcomeR\aunknown\"N\n" +
+	"\x0eUnknownOutcome\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xce\x01\n" +
 	"\tRerunStep\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x16\n" +
@@ -1198,7 +1396,7 @@ func file_v1_steer_proto_rawDescGZIP() []byte {
 	return file_v1_steer_proto_rawDescData
 }
 
-var file_v1_steer_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_v1_steer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_v1_steer_proto_goTypes = []any{
 	(*PauseJobRequest)(nil),          // 0: fanfold.v1.PauseJobRequest
 	(*PauseJobResponse)(nil),         // 1: fanfold.v1.PauseJobResponse
@@ -1215,27 +1413,31 @@ var file_v1_steer_proto_goTypes = []any{
 	(*PreviewRerunRequest)(nil),      // 12: fanfold.v1.PreviewRerunRequest
 	(*ForkPreview)(nil),              // 13: fanfold.v1.ForkPreview
 	(*PreviewRerunResponse)(nil),     // 14: fanfold.v1.PreviewRerunResponse
-	(*RerunStep)(nil),                // 15: fanfold.v1.RerunStep
-	nil,                              // 16: fanfold.v1.ForkJobRequest.ResultsEntry
-	nil,                              // 17: fanfold.v1.ForkPreview.ResultsEntry
-	(*Value)(nil),                    // 18: fanfold.v1.Value
+	(*RepairHint)(nil),               // 15: fanfold.v1.RepairHint
+	(*UnknownOutcome)(nil),           // 16: fanfold.v1.UnknownOutcome
+	(*RerunStep)(nil),                // 17: fanfold.v1.RerunStep
+	nil,                              // 18: fanfold.v1.ForkJobRequest.ResultsEntry
+	nil,                              // 19: fanfold.v1.ForkPreview.ResultsEntry
+	(*Value)(nil),                    // 20: fanfold.v1.Value
 }
 var file_v1_steer_proto_depIdxs = []int32{
-	18, // 0: fanfold.v1.ChangeInputRequest.input:type_name -> fanfold.v1.Value
-	18, // 1: fanfold.v1.RetryJobWithInputRequest.input:type_name -> fanfold.v1.Value
-	18, // 2: fanfold.v1.ForkJobRequest.input:type_name -> fanfold.v1.Value
-	16, // 3: fanfold.v1.ForkJobRequest.results:type_name -> fanfold.v1.ForkJobRequest.ResultsEntry
+	20, // 0: fanfold.v1.ChangeInputRequest.input:type_name -> fanfold.v1.Value
+	20, // 1: fanfold.v1.RetryJobWithInputRequest.input:type_name -> fanfold.v1.Value
+	20, // 2: fanfold.v1.ForkJobRequest.input:type_name -> fanfold.v1.Value
+	18, // 3: fanfold.v1.ForkJobRequest.results:type_name -> fanfold.v1.ForkJobRequest.ResultsEntry
 	13, // 4: fanfold.v1.PreviewRerunRequest.fork:type_name -> fanfold.v1.ForkPreview
-	18, // 5: fanfold.v1.PreviewRerunRequest.retry_input:type_name -> fanfold.v1.Value
-	18, // 6: fanfold.v1.ForkPreview.input:type_name -> fanfold.v1.Value
-	17, // 7: fanfold.v1.ForkPreview.results:type_name -> fanfold.v1.ForkPreview.ResultsEntry
-	15, // 8: fanfold.v1.PreviewRerunResponse.steps:type_name -> fanfold.v1.RerunStep
-	15, // 9: fanfold.v1.RerunStep.steps:type_name -> fanfold.v1.RerunStep
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	20, // 5: fanfold.v1.PreviewRerunRequest.retry_input:type_name -> fanfold.v1.Value
+	20, // 6: fanfold.v1.ForkPreview.input:type_name -> fanfold.v1.Value
+	19, // 7: fanfold.v1.ForkPreview.results:type_name -> fanfold.v1.ForkPreview.ResultsEntry
+	17, // 8: fanfold.v1.PreviewRerunResponse.steps:type_name -> fanfold.v1.RerunStep
+	15, // 9: fanfold.v1.PreviewRerunResponse.repair:type_name -> fanfold.v1.RepairHint
+	16, // 10: fanfold.v1.RepairHint.unknown:type_name -> fanfold.v1.UnknownOutcome
+	17, // 11: fanfold.v1.RerunStep.steps:type_name -> fanfold.v1.RerunStep
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_v1_steer_proto_init() }
@@ -1251,7 +1453,7 @@ func file_v1_steer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_steer_proto_rawDesc), len(file_v1_steer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

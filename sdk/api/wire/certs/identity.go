@@ -65,6 +65,10 @@ func (s *Set) Verify(chain []*x509.Certificate, between []*x509.Certificate) err
 	return explain(err, chain[0])
 }
 
+// secretCAName is the name of every CA that comes from a cluster's secret. It is part of ca.crt, so it
+// never changes.
+const secretCAName = "Fanfold cluster CA"
+
 // explain turns a verification error into one that says what is wrong and how to fix it.
 func explain(err error, cert *x509.Certificate) error {
 	var unknown x509.UnknownAuthorityError
@@ -77,6 +81,9 @@ func explain(err error, cert *x509.Certificate) error {
 		return fmt.Errorf("the certificate of %s is not valid before %s: check the clocks", ownerName(cert), cert.NotBefore.Format(time.RFC3339))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Errorf("the certificate of %s expired on %s; renew it with `fanfold tls renew`", ownerName(cert), cert.NotAfter.Format(time.RFC3339))
+	case errors.As(err, &name) && cert.Issuer.CommonName == secretCAName:
+		return fmt.Errorf("the certificate of %s is for %s, not for %s; behind a proxy or a forwarded port, "+
+			"connect by a DNS name, for which the node issues a certificate", ownerName(cert), hosts(cert), name.Host)
 	case errors.As(err, &name):
 		return fmt.Errorf("the certificate of %s is for %s, not for %s; connect with one of those names, or add this one with `fanfold tls add`",
 			ownerName(cert), hosts(cert), name.Host)
