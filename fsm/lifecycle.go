@@ -213,6 +213,16 @@ func (features) FunctionRerun(t *txn.Tx, j *job.Job, i uint32, action dag.RerunA
 	journal.FinishRewind(t, j, i)
 }
 
+// FunctionRepaired follows FunctionRerun if the retry repairs the function.
+func (features) FunctionRepaired(t *txn.Tx, j *job.Job, i uint32, r *job.JournalRepair) {
+	journal.Repair(t, j, i, r)
+}
+
+// NoEffectConfirmed is called when an operator says that a step has had no effect.
+func (features) NoEffectConfirmed(t *txn.Tx, j *job.Job, label, key string) {
+	tasklog.NoEffectConfirmed(t, j, label, key)
+}
+
 // StepWaits is called when a step begins to wait for something other than a worker.
 func (features) StepWaits(t *txn.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {

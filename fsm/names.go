@@ -283,6 +283,10 @@ const (
 	VersionStartedFirst = meta.VersionStartedFirst
 	// VersionRetryInput is the version from which a retry may have an input.
 	VersionRetryInput = meta.VersionRetryInput
+	// VersionRepair is the version from which a retry may name steps.
+	VersionRepair = meta.VersionRepair
+	// VersionUnreachable is the version from which FailTask may report an unreachable service.
+	VersionUnreachable = meta.VersionUnreachable
 	// VersionForks is the version from which a fork may replace its original.
 	VersionForks = meta.VersionForks
 	// VersionCancelKeys is the version from which a bulk cancellation keeps the keys of its jobs.
@@ -528,6 +532,7 @@ type (
 	JournalView      = view.JournalView
 	JournalEntry     = job.NumberedEntry
 	JournalExcerpt   = job.Excerpt
+	Repair           = job.Repair
 	JournalEntryKind = job.EntryKind
 )
 

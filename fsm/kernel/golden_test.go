@@ -95,6 +95,9 @@ func TestGolden_Records(t *testing.T) {
 	placedTwice[0].Place = placed[0].Place.MoveTo(5, 400)
 	deferred := *tk
 	deferred.Placement = job.AwaitsWorker
+	unreachable := deferred
+	unreachable.Unreachable = 149
+	rechecked := &dispatch.Kind{ID: 1, RecheckMS: 300}
 	golden.Test(t, []golden.Record{
 		{Name: "task", Encode: func() []byte { return job.EncodeTask(tk) }, Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: tk},
 		{Name: "job", Encode: j.Encode, Decode: func(b []byte) any { return job.DecodeJob(id, b) }, Want: j},
@@ -127,6 +130,10 @@ func TestGolden_Records(t *testing.T) {
 			Decode: func(b []byte) any { x := make([]job.Step, 1); job.DecodeBlock(b, x); return x }, Want: placedTwice},
 		{Name: "task (awaits a worker)", Encode: func() []byte { return job.EncodeTask(&deferred) },
 			Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: &deferred},
+		{Name: "task (unreachable)", Encode: func() []byte { return job.EncodeTask(&unreachable) },
+			Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: &unreachable},
+		{Name: "kind (recheck)", Encode: rechecked.Encode,
+			Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: rechecked},
 		{Name: "session", Encode: s.Encode, Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(s.Encode())},
 		{Name: "session (prefetch)", Encode: ahead.Encode,
 			Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(ahead.Encode())},

@@ -251,3 +251,71 @@ func TestRetry_Version7WaitsForAnyWorker(t *testing.T) {
 	}
 	wantGrantCount(t, h, 0, fsmtest.RetryNow(fsmtest.JobID("j")))
 }
+
+// deferredRetries returns a machine in which the n items of a map wait for a busy worker, because
+// the idle one has failed them all. It also returns the busy worker's attempt.
+func deferredRetries(t *testing.T, version uint32, n int) (*fsmtest.Harness, txn.Grant) {
+	h := fsmtest.NewHarness(t)
+	h.M.Opts.CheckInvariants = n < 100
+	h.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("busy", 1, "t"))
+	busy := h.Apply(fsmtest.Submit("long", oneTask(t, "t", dag.Options{}), `1`)).Grants[0]
+	quick := dag.Options{Retry: dag.Retry{MaxAttempts: 10, FirstMS: 20}, MaxParallel: uint32(n)}
+	g := fsmtest.Build(t, "m", func(b *dag.Builder) {
+		b.Output(b.Map("t", dag.Step{Task: "t", Input: dag.Input(), Options: quick}))
+	})
+	r := h.Apply(fsmtest.OpenWorker("idle", 500, "t"), fsmtest.Submit("m", g, "[1"+strings.Repeat(",1", n-1)+"]"))
+	for len(r.Grants) > 0 || r.More {
+		var failures []*fsmpb.Command
+		for _, g := range r.Grants {
+			failures = append(failures, fsmtest.Failure(g, "no mount", false))
+		}
+		r = h.Apply(failures...)
+	}
+	h.Now += 20
+	for r = h.Apply(); r.More; {
+		r = h.Apply()
+	}
+	return h, busy
+}
+
+func TestRetry_StartsSoonAfterAWorkerBecomesFree(t *testing.T) {
+	const n = 40
+	for version, wantSoon := range map[uint32]bool{meta.Version10: false, meta.VersionRetryRecheck: true} {
+		h, busy := deferredRetries(t, version, n)
+		h.Reopen()
+		var longestIdleMS int64
+		r, freeMS := h.Apply(fsmtest.Complete(busy, `1`)), h.Now
+		for h.State("m") == record.JobRunning && h.Index < 2_000 {
+			if len(r.Grants) == 0 {
+				h.Now = r.NextDueMS
+				r = h.Apply()
+				continue
+			}
+			longestIdleMS = max(longestIdleMS, h.Now-freeMS)
+			freeMS = h.Now
+			r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
+		}
+		if got := h.State("m"); got != record.JobSuccess {
+			t.Errorf("version %d: got %v, want SUCCESS", version, got)
+		}
+		if (longestIdleMS <= 2000) != wantSoon {
+			t.Errorf("version %d: the worker was idle for %d ms, want at most 2 s: %v", version, longestIdleMS, wantSoon)
+		}
+		h.CheckColdReplica()
+	}
+}
+
+func TestRetry_ManyDeferredRetriesTakeTurns(t *testing.T) {
+	h, _ := deferredRetries(t, meta.VersionRetryRecheck, 4000)
+	const seconds = 10
+	before := h.M.State.TimersFired
+	for range 10 * seconds {
+		h.Now += 100
+		for h.Apply().More {
+		}
+	}
+	// The first round has not had to take turns.
+	if got, want := h.M.State.TimersFired-before, uint64(4000+500*seconds); got > want {
+		t.Errorf("got %d rechecks, want at most %d", got, want)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -65,7 +66,7 @@ func mayNeedCompensation(t *txn.Tx, j *job.Job, i uint32, id record.JobID) bool 
 		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
 	case !child.Plan.Graph.Compensable():
 		return false
-	case child.State == record.JobSuccess || !child.State.Ended():
+	case child.State == record.JobSuccess || !child.State.Ended() || uncertain.KeepsEffects(t, child):
 		return true
 	}
 	state := recordOf(t, child).State
@@ -223,7 +224,8 @@ func compensateChild(t *txn.Tx, by *job.Job, id record.JobID) {
 	}
 }
 
-// revert starts the compensation of a child job that has succeeded, and returns the child's record.
+// revert starts the compensation of a child job that has succeeded or has kept its effects, and
+// returns the child's record.
 func revert(t *txn.Tx, child *job.Job) *job.Compensation {
 	u := recordOf(t, child)
 	if child.State == record.JobSuccess && !u.Requested {
@@ -231,6 +233,7 @@ func revert(t *txn.Tx, child *job.Job) *job.Compensation {
 		save(t, child, u)
 		advance(t, child, u)
 	}
+	revertKeptEffects(t, child, u)
 	return u
 }
 
@@ -263,7 +266,8 @@ func collect(t *txn.Tx, by *job.Job, i uint32, id record.JobID, p *progress) (ov
 		}
 		return true
 	}
-	if !child.State.Ended() { // it was retried after its parent was purged
+	// It may have been retried after its parent was purged, or have been busy with its finally steps.
+	if !child.State.Ended() || uncertain.KeepsEffects(t, child) {
 		compensateChild(t, by, id)
 	}
 	switch u := recordOf(t, child); {

@@ -8,7 +8,9 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,12 +19,18 @@ import (
 // registered and each call that may need one, in the reverse order of its journal.
 
 // addFunction adds the steps that compensate function i after the steps in last, and returns the
-// new end of the chain.
-func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList, last []string) ([]string, error) {
+// new end of the chain. If the page is full before that is done, it returns the next page too.
+func addFunction(
+	t *txn.Tx, j *job.Job, i uint32, of scope, b *dag.Builder, doc *jsonList, last []string,
+) ([]string, *job.CompensationPage, error) {
 	ref := j.Ref(i)
 	h := job.ReadJournal(t, ref)
 	left := h.Undoable + uint64(len(h.Running))
-	for n := h.Count; n > 0 && left > 0; n-- {
+	from := h.Count
+	if of.from != nil && of.from.Step == i {
+		from = of.from.Entry
+	}
+	for n := from; n > 0 && left > 0; n-- {
 		t.Spend(txn.KeyCost)
 		e := job.ReadEntry(t, ref, n)
 		if !e.Undoable && !h.Runs(n) {
@@ -32,6 +40,9 @@ func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList,
 		if e.Kind == job.EntryCall && !callNeedsCompensation(t, j, i, n, e) {
 			continue
 		}
+		if doc.n >= job.MaxUndoable && t.Since(meta.VersionUndoPages) {
+			return last, of.pageAt(i, n), nil
+		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)
 		if e.Kind == job.EntryCall {
 			doc.open()
@@ -39,11 +50,11 @@ func addFunction(t *txn.Tx, j *job.Job, i uint32, b *dag.Builder, doc *jsonList,
 			queue := j.Plan.Steps[i].Step.Options.Queue
 			b.Compensate(name, dag.Step{Task: name, Input: doc.last(), After: last, Options: dag.Options{Queue: queue}})
 		} else if err := addRegistered(t, j, e, name, b, doc, last); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		last = []string{name}
 	}
-	return last, nil
+	return last, nil, nil
 }
 
 // callNeedsCompensation reports false if the child job of call n certainly needs none.
@@ -55,7 +66,7 @@ func callNeedsCompensation(t *txn.Tx, j *job.Job, i uint32, n uint64, e *job.Ent
 		return e.Finished() && e.Err == nil // collect reports whether it was purged too early
 	case !child.Plan.Graph.Compensable():
 		return false
-	case !child.State.Ended():
+	case !child.State.Ended(), uncertain.KeepsEffects(t, child):
 		return true
 	case child.State == record.JobSuccess:
 		return child.NeedsCompensation(t)

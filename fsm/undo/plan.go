@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -21,28 +22,41 @@ import (
 type scope struct {
 	steps         []bool // by step; nil: all steps, and then the finally steps
 	uncertainOnly bool   // the tasks that have succeeded are left out
+	// from is where an earlier page of the same compensation has stopped, or nil.
+	from *job.CompensationPage
 }
 
 func (s scope) partial() bool { return s.steps != nil }
 
 func (s scope) covers(step int) bool { return s.steps == nil || s.steps[step] }
 
+// lastStep returns the step with which a compensation job begins, or -1 if it has only finally steps.
+func (s scope) lastStep(t *txn.Tx, j *job.Job) int {
+	switch {
+	case s.from != nil:
+		return int(s.from.Step)
+	case uncertain.KeepsEffects(t, j):
+		return -1
+	}
+	return len(j.Steps) - 1
+}
+
 // plan returns the graph and the input of a compensation job. The graph is nil if there is nothing
-// to do.
+// to do. next is not nil if the job is only one page of the compensation.
 //
 // The graph is a chain in the reverse order of the job's steps, followed by the job's finally
 // steps. Each step has the name of the original step.
-func plan(t *txn.Tx, j *job.Job, of scope) (graph *dag.Graph, input []byte, err error) {
+func plan(t *txn.Tx, j *job.Job, of scope) (graph *dag.Graph, input []byte, next *job.CompensationPage, err error) {
 	b := dag.NewBuilder(refusal.Truncate(j.Plan.Graph.Name, dag.MaxName-len(job.CompensationSuffix)) + job.CompensationSuffix)
 	doc := &jsonList{}
 	last := []string(nil)
-	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
+	for i := of.lastStep(t, j); i >= 0 && err == nil && next == nil; i-- {
 		s := j.Plan.Steps[i].Step
 		if !s.Compensable() || j.Steps[i].Compensated() || !of.covers(i) {
 			continue
 		}
 		if s.Function() {
-			last, err = addFunction(t, j, uint32(i), b, doc, last)
+			last, next, err = addFunction(t, j, uint32(i), of, b, doc, last)
 			continue
 		}
 		added := false
@@ -59,15 +73,15 @@ func plan(t *txn.Tx, j *job.Job, of scope) (graph *dag.Graph, input []byte, err 
 			last = []string{s.Name}
 		}
 	}
-	if err == nil && !of.partial() {
+	if err == nil && next == nil && !of.partial() {
 		err = addFinally(t, j, b, doc, last)
 	}
 	if err != nil || doc.n == 0 {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	b.Output(dag.Const([]byte("null")))
 	graph, err = b.Build()
-	return graph, append(doc.Bytes(), ']'), t.GraphError(err)
+	return graph, append(doc.Bytes(), ']'), next, t.GraphError(err)
 }
 
 // addCompensation adds the step that compensates s.

@@ -4,7 +4,8 @@
 // continues.
 //
 // JobEnded is the usual entry point. plan.go builds the compensation job, and children.go
-// extends it to child jobs. A job.Compensation tracks the state of each compensated job.
+// extends it to child jobs. A long journal takes several such jobs (pages.go), and an operator can
+// cancel a job without compensation (kept_effects.go). A job.Compensation tracks the state of each compensated job.
 //
 // A job has at most one compensation job at a time. That job does not start while a worker still
 // runs a task of the original, and the original cannot be retried until it has finished.
@@ -114,6 +115,7 @@ func compensateEnded(t *txn.Tx, j *job.Job) {
 		start(t, j, u, scope{})
 		return
 	}
+	inheritKeptEffects(t, j)
 	advance(t, j, u)
 	if u.State == job.CompensationRunning {
 		u.Unsettled = true
@@ -168,12 +170,13 @@ func startPartial(t *txn.Tx, j *job.Job, u *job.Compensation) {
 	}
 }
 
-// start creates the compensation job of j.
-func start(t *txn.Tx, j *job.Job, u *job.Compensation, s scope) {
-	graph, input, err := plan(t, j, s)
+// start creates the compensation job of j. It reports false if there is nothing to compensate.
+func start(t *txn.Tx, j *job.Job, u *job.Compensation, s scope) (needed bool) {
+	graph, input, next, err := plan(t, j, s)
 	if err == nil && graph == nil {
-		return // nothing has had an effect
+		return false
 	}
+	u.Next = next
 	cause := []string{"undo", string(j.ID[:]), strconv.Itoa(int(j.Round))}
 	if t.Since(meta.VersionNestedSagas) {
 		u.Count++
@@ -196,6 +199,7 @@ func start(t *txn.Tx, j *job.Job, u *job.Compensation, s scope) {
 		u.Why = refusal.Truncate(err.Error(), 1024)
 	}
 	save(t, j, u)
+	return true
 }
 
 // JobDue delays a compensation job while a worker still runs a task of the original job, and
@@ -259,23 +263,23 @@ func compensationEnded(t *txn.Tx, by *job.Job) {
 	}
 }
 
-// markCompensated marks the steps of j that a successful compensation job has covered.
+// markCompensated marks the steps of j that a successful compensation job has covered, and starts
+// the next page if there is one.
 func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
+	markIfComplete(t, j, u)
 	for i := range by.Plan.Steps {
 		step := by.Plan.Steps[i].Step
 		n, ok := compensatedStep(j, step.Name)
-		if !ok || (step.Kind == dag.StepCompensate && !revertedChildren(t, by, uint32(i))) {
-			continue
+		switch {
+		case !ok || (step.Kind == dag.StepCompensate && !revertedChildren(t, by, uint32(i))):
+		case u.Next != nil && u.Next.Step == uint32(n):
+			u.PartlyReverted = uint32(n) + 1
+		default:
+			markStep(t, j, u, uint32(n))
 		}
-		if !j.Steps[n].Compensated() { // a function has many steps in by
-			uncertain.Compensated(t, j, uint32(n))
-		}
-		if u.UncertainOnly && keepsResult(t, j, uint32(n)) {
-			continue
-		}
-		workflow.MarkCompensated(t, j, u, uint32(n))
-		revertsJob := u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
-		u.Reverted = u.Reverted || revertsJob
+	}
+	if startNextPage(t, j, u) {
+		return
 	}
 	u.State = job.CompensationDone
 	if u.Partial {
@@ -283,6 +287,19 @@ func markCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, by *job.Job) {
 		u.Partial = false
 		u.UncertainOnly = false
 	}
+}
+
+// markStep records that step n of j has been compensated.
+func markStep(t *txn.Tx, j *job.Job, u *job.Compensation, n uint32) {
+	if !j.Steps[n].Compensated() { // a function has many steps in its compensation job
+		uncertain.Compensated(t, j, n)
+	}
+	if u.UncertainOnly && keepsResult(t, j, n) {
+		return
+	}
+	workflow.MarkCompensated(t, j, u, n)
+	revertsJob := u.Marked && !u.Partial && !j.Plan.Steps[n].Step.Finally
+	u.Reverted = u.Reverted || revertsJob
 }
 
 // release wakes whatever waits for the compensation of a job.
@@ -328,6 +345,8 @@ func JobReopened(t *txn.Tx, j *job.Job) {
 		id, state = record.JobID(j.Opts.UndoOf), job.CompensationRunning
 	} else if !j.Plan.Graph.Compensable() {
 		return
+	} else if uncertain.KeepsEffects(t, j) {
+		t.Del(job.KeyKeepsEffects(id))
 	}
 	u := job.ReadCompensation(t, id)
 	// The record may belong to a later compensation job than the one that is retried.

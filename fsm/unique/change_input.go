@@ -80,7 +80,8 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob, retry func() txn.Answer) txn.Answer 
 	}
 	j := t.Lookup(c.Job)
 	isIdle := j != nil && !j.Active(t)
-	if !isIdle || !j.Opts.Unique.GetDerived() || !derivedFrom(j.Opts.Unique, j.InputOf(t, j.ID)) {
+	replacesInput := isIdle && manage.ReplacesJobInput(t, j, c.Step)
+	if !replacesInput || !j.Opts.Unique.GetDerived() || !derivedFrom(j.Opts.Unique, j.InputOf(t, j.ID)) {
 		return retry()
 	}
 	if k := readKey(t, hashOf(j)); k != nil && k.Holder == j.ID { // as a throttle key is, for its period

@@ -38,6 +38,10 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 		r.Text = "its worker " + a.Worker + " was lost; waiting to run again"
 	case job.EndReleased:
 		r.Text = awaitsWorkerText(x.kindOf(ref))
+		if tk.Unreachable > 0 {
+			r.Text = "its worker " + a.Worker + " could not reach a service" + x.lastError(ref)
+			r.Text += "; waiting to run again"
+		}
 	default:
 		r.Subcode = subcode.AttemptFailed
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry",

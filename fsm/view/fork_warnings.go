@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
-	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -91,18 +91,24 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 			f.Warnings = append(f.Warnings, warning)
 		}
 	}
-	uncompensated := uncertain.List(v.Disk, j, p.graph)
 	var repeats namedList
 	for i, h := range p.history {
 		s := p.graph.Step(dag.StepID(i))
-		if j.State == record.JobSuccess || !p.actions[i].Runs() || s.Finally || s.Name == cut.GetStep() {
+		if j.State == record.JobSuccess || !p.actions[i].Runs() || s.Finally {
 			continue
 		}
-		if h.Began && (s.Child() || s.Function()) { // the mark does not say which step has that child
+		var from uint64
+		if s.Name == cut.GetStep() {
+			from = cut.Entry
+		} else if h.Began && (s.Child() || s.Function()) { // the mark does not say which step has that child
 			f.NoRepair = manage.RefuseReplacedDescendant(j)
 		}
-		if why := manage.PossibleEffect(family, j, uint32(i), h, uncompensated); why != "" {
-			repeats.add(maxEffectsNamed, "step "+s.Name+", because "+why)
+		effects, complete := manage.EffectsOfStep(v.records(), j, uint32(i), h, from)
+		for _, e := range effects {
+			repeats.add(maxEffectsNamed, describeEffect(e))
+		}
+		if !complete {
+			repeats.add(maxEffectsNamed, "step "+s.Name+", because it has too many child jobs to check")
 		}
 	}
 	if f.NoRepair != nil {
@@ -110,6 +116,9 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 	}
 	if list := repeats.String(); list != "" {
 		f.Warnings = append(f.Warnings, "the new job has new idempotency keys, and may repeat the effect of "+list)
+	}
+	if lacks := v.forkLacks(j); lacks != "" {
+		f.Warnings = append(f.Warnings, "even as a replacement, the new job lacks what a retry would keep: "+lacks)
 	}
 	if input == nil {
 		return
@@ -124,6 +133,35 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 	} else {
 		f.Warnings = append(f.Warnings, outdatedWarnings("fork", family, j, change)...)
 	}
+}
+
+func describeEffect(e manage.Effect) string {
+	text := "step " + e.Label + ", because " + e.Why
+	if e.Key != "" {
+		text += " (idempotency key " + e.Key + ")"
+	}
+	return text
+}
+
+// forkLacks names what ties others to a failed or canceled job, and does not pass to its fork.
+func (v View) forkLacks(j *job.Job) string {
+	if !j.State.Ended() || j.State == record.JobSuccess {
+		return ""
+	}
+	var lacks []string
+	if j.Opts.Unique != nil {
+		lacks = append(lacks, "the unique key, so a second job can run beside it")
+	}
+	if j.Key != "" {
+		lacks = append(lacks, fmt.Sprintf("the job key %q", j.Key))
+	}
+	if len(j.Opts.Batch) > 0 {
+		lacks = append(lacks, "the place in its batch, which counts the job as failed")
+	}
+	if j.Plan.Graph.Listens() {
+		lacks = append(lacks, "any signals that are buffered for the original, or are sent to it later")
+	}
+	return strings.Join(lacks, "; ")
 }
 
 // Replaced reports whether a fork has replaced the job or an attached ancestor, so that retries by

@@ -188,7 +188,7 @@ func (v View) job(j *job.Job) *JobView {
 	}
 	v.setParent(view, j.Opts)
 	if g.Compensable() {
-		if u := job.ReadCompensation(v.Disk, j.ID); u != nil && u.State != 0 {
+		if u := job.ReadCompensation(v.Disk, j.ID); u != nil && u.State != 0 && !v.ranOnlyFinally(j, u) {
 			view.Undo, view.UndoScope = u, v.undoScope(j, g, u)
 		}
 	}

@@ -53,6 +53,9 @@ func (v View) Journal(id record.JobID, q JournalQuery) (page *JournalView, err e
 	}
 	ref := j.Ref(i)
 	h := job.ReadJournal(v.Disk, ref)
+	if !j.Steps[i].State.Ended() { // workers read this page too
+		h = h.ForWorker(v.Disk, ref)
+	}
 	page = &JournalView{Step: g.Steps[i].Name, Header: *h, Ended: j.Steps[i].State.Ended()}
 	if j.Steps[i].State == record.TaskWaiting {
 		page.Waiting = job.WaitOf(v.Disk, ref).Text

@@ -14,14 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// entryLabel is how commands name an entry.
-func entryLabel(name string, occurrence uint64) string {
-	if occurrence > 1 {
-		return fmt.Sprintf("%s#%d", name, occurrence)
-	}
-	return name
-}
-
 // JournalCut finds the entry that a user names as NUMBER, NAME or NAME#OCCURRENCE, optionally after
 // "STEP:". The step that has begun counts as the next entry.
 func (v View) JournalCut(id record.JobID, from string) (cut *fsmpb.JournalCut, err error) {
@@ -92,13 +84,14 @@ func (v View) describeCut(ref record.TaskRef, cut *fsmpb.JournalCut) string {
 	h := job.ReadJournal(v.Disk, ref)
 	count := h.Count
 	if begun := h.BegunStep(); cut.Entry > count && begun != nil {
-		return "it forgets that step " + entryLabel(begun.Name, begun.Occurrence) + " has begun"
+		return "it forgets that step " + job.EntryLabel(begun.Name, begun.Occurrence) + " has begun"
 	}
 	if cut.Entry > count {
 		return "it continues after its last entry"
 	}
 	e := job.ReadEntry(v.Disk, ref, cut.Entry)
-	return fmt.Sprintf("it runs again from entry %d of %d (%s %s)", cut.Entry, count, e.Kind, entryLabel(e.Name, e.Occurrence))
+	return fmt.Sprintf("it runs again from entry %d of %d (%s %s)",
+		cut.Entry, count, e.Kind, job.EntryLabel(e.Name, e.Occurrence))
 }
 
 // RetryNote returns the warnings of a plain retry: its RetryEffects, and that it would replay the

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/uncertain"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -45,6 +46,15 @@ func (v View) RetryEffects(id record.JobID, from string) (effects RetryEffects, 
 		}
 	}
 	return v.walkRetry(id, cut).effects(), nil
+}
+
+// RepairEffects is RetryEffects for a repair that would be accepted. The steps on which it has the
+// operator's word are not repeated.
+func (v View) RepairEffects(id record.JobID, repair job.Repair) (effects RetryEffects, err error) {
+	defer record.Catch(&err)
+	w := v.newWalk(id)
+	w.trustsOperator = len(repair.NoEffect) > 0 && len(repair.Input) > 0
+	return w.start(nil).effects(), nil
 }
 
 // RetryNeedsReview reports whether a plain retry of some jobs of one workflow has a warning, or may
@@ -97,6 +107,8 @@ type effectsWalk struct {
 	left    int  // of effectsBudget
 	partial bool // the budget has not sufficed
 	nested  bool // a step that runs again is a function or has child jobs
+	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
+	trustsOperator bool
 
 	repeats, forgets, drops, loops, signals namedList
 	forked                                  namedList // warnings about jobs that have forks
@@ -105,11 +117,18 @@ type effectsWalk struct {
 
 // walkRetry examines a retry, whether or not it would be accepted now. cut may be nil.
 func (v View) walkRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWalk {
-	w := &effectsWalk{
+	return v.newWalk(id).start(cut)
+}
+
+func (v View) newWalk(id record.JobID) *effectsWalk {
+	return &effectsWalk{
 		v: v, family: v.Ancestry(), unnoted: v.inference(), asked: id, left: effectsBudget,
 		cuts: map[record.TaskRef]uint64{}, visited: map[record.JobID]bool{},
 	}
-	j := w.family.Job(id)
+}
+
+func (w *effectsWalk) start(cut *fsmpb.JournalCut) *effectsWalk {
+	j := w.family.Job(w.asked)
 	for _, member := range manage.Lineage(w.family, j) {
 		w.noteForks(member)
 	}
@@ -214,8 +233,12 @@ func (w *effectsWalk) repeatsTasks(j *job.Job, i uint32) {
 	if group := w.v.Disk.Get(record.KeyGroup(j.ID, i)); group != nil {
 		done = job.DecodeGroup(group).Ok > 0
 	}
+	step := &j.Steps[i]
+	mayHaveActed := s.Single() && step.Fence != (record.Fence{}) && !step.OnlyRejected()
 	if done {
 		w.repeats.add(maxEffectsNamed, "step "+s.Name+w.of(j)+" (succeeded, has no compensation)")
+	} else if mayHaveActed && !w.trustsOperator && w.v.State.Version >= meta.VersionRepair {
+		w.repeats.add(maxEffectsNamed, "step "+s.Name+w.of(j)+" (may have had an effect, has no compensation)")
 	}
 }
 
@@ -239,7 +262,7 @@ func (w *effectsWalk) repeatsUncertain(j *job.Job, getsNewKey func(step string) 
 	tasks := append(uncertain.List(w.v.Disk, j, j.Plan.Graph), w.unnoted.OfJob(j)...)
 	for _, task := range tasks {
 		w.left--
-		if task.Job == j.ID && getsNewKey(task.Step) {
+		if task.Job == j.ID && getsNewKey(task.Step) && !w.trustsOperator {
 			w.repeats.add(maxEffectsNamed, "step "+task.Step+w.of(j)+" (not compensated, may have had an effect)")
 		}
 	}

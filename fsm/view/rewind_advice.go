@@ -77,7 +77,7 @@ func (x *explainer) cancelAdvice(h *job.Journal) string {
 	for n := uint64(1); n <= h.Count; n++ {
 		e := all[n]
 		acts := e.Kind == job.EntryStep || e.Kind == job.EntryCall
-		if acts && succeeded(e) && !e.Undoable && !covered[n] {
+		if acts && e.Succeeded() && !e.Undoable && !covered[n] {
 			stays.add(maxEffectsNamed, nameEntry(e, n, ""))
 		}
 	}
@@ -88,6 +88,10 @@ func (x *explainer) cancelAdvice(h *job.Journal) string {
 	if parent := manage.Above(x.v.Ancestry(), x.j); parent != nil {
 		text += ". That also fails job " + parent.ID.String() + ", unless it handles the error"
 	}
+	if x.j.InputChanged && x.v.State.Version >= meta.VersionKeepEffects {
+		text += ". If a corrected input is the cause, cancel it with --no-compensation instead, and retry it with " +
+			"another input"
+	}
 	return text
 }
 
@@ -96,7 +100,7 @@ func (v View) replayAdvice(j *job.Job, n uint64) string {
 	ref := j.FailedAt
 	e := job.ReadEntry(v.Disk, ref, n)
 	note := fmt.Sprintf("a plain retry only replays the recorded error of %s %s",
-		e.Kind, entryLabel(e.Name, e.Occurrence))
+		e.Kind, job.EntryLabel(e.Name, e.Occurrence))
 	if harm := v.rewindHarm(j, ref.Step, n); harm != "" {
 		return note + ". A rewind is not advised: it " + harm +
 			". Deploy compatible code that recovers from the error, or finish the work by hand. " + rewindAnyway(j, n)

@@ -56,11 +56,9 @@ func (all journalEntries) covered() map[uint64]bool {
 	return covered
 }
 
-func succeeded(e *job.Entry) bool { return e.Finished() && e.Err == nil }
-
 // nameEntry names entry n. more follows its number.
 func nameEntry(e *job.Entry, n uint64, more string) string {
-	return fmt.Sprintf("%s %s (entry %d%s)", e.Kind, entryLabel(e.Name, e.Occurrence), n, more)
+	return fmt.Sprintf("%s %s (entry %d%s)", e.Kind, job.EntryLabel(e.Name, e.Occurrence), n, more)
 }
 
 // keptByRetry returns how many entries a plain retry of an ended job keeps, as journal.Rerun does.
@@ -120,7 +118,8 @@ func (w *effectsWalk) function(j *job.Job, i uint32, action dag.RerunAction) {
 			switch newKey := action != dag.RerunResume || becameCall(h, n); {
 			case compensated[n] && newKey:
 			case newKey:
-				w.repeatsEntry(j, n, e, len(w.cuts) > 0) // a rewind normally keeps the key of a failed step
+				// A rewind normally keeps the key of a failed step.
+				w.repeatsEntry(j, n, e, len(w.cuts) > 0 || (e.KeyGeneration != 0 && !e.NoEffect && !w.trustsOperator))
 			case len(w.cuts) > 0:
 				w.forgetsStep(j, n, e, newInput || becameStep(h, n))
 			}
@@ -149,7 +148,7 @@ func outcomeMayChange(e *job.Entry, n, keep uint64) bool {
 	case job.EntryCompensation, job.EntryTimer:
 		return false
 	case job.EntrySignal:
-		return !succeeded(e) // otherwise the same signal is received again
+		return !e.Succeeded() // otherwise the same signal is received again
 	}
 	return true
 }
@@ -162,16 +161,13 @@ func outcomeMayChange(e *job.Entry, n, keep uint64) bool {
 // a rewind, so that counts only if it mayDiffer from the first time, in its input or its name.
 func (w *effectsWalk) forgetsStep(j *job.Job, n uint64, e *job.Entry, mayDiffer bool) {
 	switch {
-	case isNow(e):
-	case succeeded(e):
+	case e.IsNow():
+	case e.Succeeded():
 		w.forgets.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
 	case mayDiffer:
 		w.forgets.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", may have had an effect"))
 	}
 }
-
-// isNow reports whether an entry is from durable.Now, which has no effect.
-func isNow(e *job.Entry) bool { return e.Kind == job.EntryStep && e.Name == "now" }
 
 // becameCall reports whether a function is held because its code has a call in place of entry n. A
 // call never has the key of a step.
@@ -219,7 +215,7 @@ func (w *effectsWalk) replaceFunction(c *job.Job, i uint32, accounted bool) {
 // keptEntry follows a call whose failure no remaining entry depends on. Its job is resumed.
 func (w *effectsWalk) keptEntry(at record.TaskRef, e *job.Entry, keep uint64) {
 	unhandled := e.HandledBy == 0 || e.HandledBy > keep
-	if e.Kind != job.EntryCall || succeeded(e) || !unhandled {
+	if e.Kind != job.EntryCall || e.Succeeded() || !unhandled {
 		return
 	}
 	if c := w.child(at, e.Child); c != nil {
@@ -231,9 +227,9 @@ func (w *effectsWalk) keptEntry(at record.TaskRef, e *job.Entry, keep uint64) {
 // One that has not succeeded counts only against a rewind: to try it again is the purpose of a retry.
 func (w *effectsWalk) repeatsEntry(j *job.Job, n uint64, e *job.Entry, byRewind bool) bool {
 	switch {
-	case isNow(e):
+	case e.IsNow():
 		return false
-	case succeeded(e):
+	case e.Succeeded():
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", succeeded"))
 	case byRewind:
 		w.repeats.add(maxEffectsNamed, nameEntry(e, n, w.of(j)+", may have had an effect"))

@@ -280,7 +280,8 @@ func (v View) partitionOf(j *job.Job, g *dag.Graph, i uint32) string {
 	case tk.Part != 0:
 		return v.partName(tk.Part)
 	case s.Input.Op == dag.OpInput, tk.State == record.TaskScheduled && tk.Waiting == 0, tk.State == record.TaskPending,
-		tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
+		tk.AvoidsWorkers() &&
+			(tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
 		if doc := (&limitedBuffer{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
 			return cmp.Or(s.Options.PartitionOf(doc.Bytes()), j.Opts.GetPartition())
 		}

@@ -28,6 +28,9 @@ func (v View) undoScope(j *job.Job, g *dag.Graph, u *job.Compensation) UndoScope
 	if u.Partial { // it covers only the losers of a race
 		return UndoScope{}
 	}
+	if job.KeepsEffects(v.Disk, j.ID) {
+		return UndoScope{FinallyOnly: true}
+	}
 	w := scopeWalk{v: v, left: maxScopeJobs}
 	w.visit(j, g, false)
 	return UndoScope{FinallyOnly: !w.compensates && len(g.FinallySteps()) > 0, EarlierRuns: w.earlierRuns}
@@ -91,4 +94,10 @@ func (w *scopeWalk) visitChildren(step record.TaskRef, sample bool) {
 			w.visit(child, w.v.StoredGraph(child.Graph), sample)
 		}
 	}
+}
+
+// ranOnlyFinally reports whether a job was canceled without compensation, and its finally steps have
+// run. Showing that as UNDONE would say that its effects are gone.
+func (v View) ranOnlyFinally(j *job.Job, u *job.Compensation) bool {
+	return u.State == job.CompensationDone && job.KeepsEffects(v.Disk, j.ID)
 }

@@ -16,6 +16,8 @@ func (v View) Warnings(id record.JobID) (warnings []string, err error) {
 	warnings = append(warnings, v.answerWarnings(j, g)...)
 	if g.Compensable() {
 		warnings = append(warnings, v.stuckWarnings(j, g)...)
+		warnings = append(warnings, v.keptEffectWarnings(id)...)
+		warnings = append(warnings, v.rejectionWarnings(id)...)
 		warnings = append(warnings, v.caughtChildWarnings(j)...)
 		warnings = append(warnings, v.stuckCallWarnings(j, g)...)
 	}

@@ -26,6 +26,8 @@ type Kind struct {
 	Scoped      []ScopedDefaults // Invariant: no queue is in two of them
 
 	Routes []Route // oldest first; from VersionTurns on
+	// RecheckMS is the latest turn that scheduleRecheck has given to a deferred retry, or 0.
+	RecheckMS int64
 
 	// The remaining fields are not stored.
 
@@ -49,7 +51,8 @@ func (k *Kind) Encode() []byte {
 	e.Str(k.Name)
 	e.Str(k.Types)
 	e.Uint(k.LiveSteps)
-	extended := k.Home != "" || len(k.Scoped) > 0 || len(k.Routes) > 0
+	routed := len(k.Routes) > 0 || k.RecheckMS != 0
+	extended := k.Home != "" || len(k.Scoped) > 0 || routed
 	if k.Defaults != nil || extended {
 		e.Bytes(k.Defaults)
 	}
@@ -65,8 +68,11 @@ func (k *Kind) Encode() []byte {
 			e.Bytes(s.Options)
 		}
 	}
-	if len(k.Routes) > 0 {
+	if routed {
 		encodeRoutes(&e, k.Routes)
+	}
+	if k.RecheckMS != 0 {
+		e.Int(k.RecheckMS)
 	}
 	return e
 }
@@ -90,6 +96,9 @@ func DecodeKind(id uint32, b []byte) *Kind {
 	}
 	if len(d.B) > 0 {
 		k.Routes = decodeRoutes(d)
+	}
+	if len(d.B) > 0 {
+		k.RecheckMS = d.Int()
 	}
 	d.End()
 	return k

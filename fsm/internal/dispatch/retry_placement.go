@@ -26,6 +26,10 @@ const (
 	recentSuccessMS = 60_000
 	// successStepMS is how often the time of a worker's repeated successes is stored.
 	successStepMS = 1000
+	// recheckMS is how soon a retry that waits for a busy worker looks for a free one again.
+	recheckMS = 2000
+	// recheckSpacingMS limits the rechecks of one kind of task to 500 a second.
+	recheckSpacingMS = 2
 )
 
 // Failures describes a session's consecutive failed attempts of one kind of task.
@@ -89,7 +93,10 @@ func (s *Session) countAsFailing(kind uint32, delta int) {
 // PlaceRetry chooses the worker for the retry at the head of a lane. usual is the slot group that a
 // first attempt would get. If waitMS is not 0, the retry should rather wait up to that long for a
 // better worker.
-func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup) (best *SlotGroup, waitMS int64) {
+//
+// workerAtFault says that the task's last worker could not reach a service. Then any other is worth
+// waiting for, even if it has never run the task, as with a job's single steps.
+func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup, workerAtFault bool) (best *SlotGroup, waitMS int64) {
 	kind := from.kind & kindMask
 	if usual.Session.failuresOf(kind).Count == 0 {
 		return usual, 0
@@ -109,10 +116,24 @@ func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup) (best *SlotGroup, 
 	}
 	f := search.best.Session.failuresOf(kind)
 	avoided := f.Count > 0 && healthy && !search.incomplete && d.state.NowMS < f.LastMS+avoidMS(f.Count-1)
-	if avoided && (d.state.Version < meta.VersionTurns || d.runsElsewhere(from)) {
-		return search.best, avoidMS(f.Count)
+	if avoided && (d.state.Version < meta.VersionTurns || workerAtFault || d.runsElsewhere(from)) {
+		return search.best, d.scheduleRecheck(d.names.Kinds[kind], avoidMS(f.Count))
 	}
 	return search.best, 0
+}
+
+// scheduleRecheck returns how long a deferred retry waits, at most limitMS. Nothing wakes it when a
+// worker becomes free, which would need an index of such retries, so it looks again soon. Thousands
+// of them would keep the leader busy that way. They take turns instead, and one of them still finds
+// a free slot within milliseconds.
+func (d *Dispatcher) scheduleRecheck(k *Kind, limitMS int64) (waitMS int64) {
+	if d.state.Version < meta.VersionRetryRecheck {
+		return limitMS
+	}
+	backlogMS := min(max(k.RecheckMS-d.state.NowMS, 0)+recheckSpacingMS, avoidMS(maxAvoidSeconds))
+	k.RecheckMS = d.state.NowMS + backlogMS
+	d.names.TouchKind(k)
+	return min(max(backlogMS, recheckMS), limitMS)
 }
 
 // runsElsewhere reports whether a worker that could take a lane's tasks, and is not failing them,

@@ -192,7 +192,7 @@ func TestRetryInput_NamesThePossibleEffectOfAnAttempt(t *testing.T) {
 				c.GetReleaseTask().Begun = &fsmpb.BegunStep{Name: "charge", Occurrence: 1, Number: 1}
 				return []*fsmpb.Command{c, fsmtest.Cancel(jobA)}
 			},
-			ran: "pay(1)", want: "its function has begun its journal",
+			ran: "pay(1)", want: "/pay/0#charge#1",
 		},
 		{
 			name: "a finally step has failed, and would continue under its key",

@@ -167,18 +167,12 @@ func TestRetryInput_IsRejectedIfItWouldNotTakeEffectSafely(t *testing.T) {
 	}{
 		{
 			name: "only a kept step reads it", old: "1", corrected: "2", ran: "check(1) pay(check1)",
-			want:  "--from check --replace",
+			want:  "--step pay -i INPUT`, where the present input is \"check1\"",
 			build: func(b *dag.Builder) { b.Output(b.Task("pay", plainStep(b.Task("check", plainStep(in))))) },
 		},
 		{
-			name: "a map has begun", old: "[1]", corrected: "[2]", ran: "pay(1)", want: "a part of its list",
+			name: "a map has begun", old: "[1]", corrected: "[2]", ran: "pay(1)", want: "--no-effect pay",
 			build: func(b *dag.Builder) { b.Output(b.Map("pay", plainStep(in))) },
-		},
-		{
-			name: "a child has begun", old: "1", corrected: "2", ran: "pay(1)", want: "started a child job",
-			build: func(b *dag.Builder) {
-				b.Output(b.Job("child", fsmtest.Build(t, "child", payout), dag.Step{Input: in}))
-			},
 		},
 		{
 			name: "a branch was decided", old: `{"fast":true}`, corrected: `{"fast":false}`, ran: "pay({fast:true})",
@@ -187,7 +181,7 @@ func TestRetryInput_IsRejectedIfItWouldNotTakeEffectSafely(t *testing.T) {
 		},
 		{
 			name: "an uncompensated step would run again", old: "1", corrected: "2",
-			ran: "hold(1) mail(hold1) pay(0) -hold(hold1)", want: "step mail may have had an effect",
+			ran: "hold(1) mail(hold1) pay(0) -hold(hold1)", want: "step mail would run again",
 			build: func(b *dag.Builder) {
 				b.Task("mail", plainStep(b.Task("hold", sagaStep(in))))
 				b.Output(b.Task("pay", plainStep(zero, "mail")))
@@ -273,4 +267,41 @@ func TestRetryInput_TakesTheUniqueKeyOfTheNewInput(t *testing.T) {
 	s.rejects(retryWith(jobA, "2"), "unique key")
 	s.do("pay'(3)", retryWith(jobA, "3"))
 	s.Existing(submit("late", "3"), "a")
+}
+
+func TestRetryInput_ReachesAChildFromVersion11(t *testing.T) {
+	s := newUndoScenario(t, meta.Version10)
+	s.dies = nameSet("pay")
+	s.do("pay(1)", s.submit("1", func(b *dag.Builder) {
+		b.Output(b.Job("child", fsmtest.Build(t, "child", payout), dag.Step{Input: in}))
+	}))
+	s.rejectsInput("2", "needs a finished upgrade")
+	s.Accepted(s.Apply(kernel.FinishUpgrade(meta.Version)))
+	s.dies = nil
+	s.do("pay'(2)", retryWith(jobA, "2"))
+}
+
+func TestRetryStep_HoldsUntilItsSourceRunsAgain(t *testing.T) {
+	correct := func(step, input string) *fsmpb.Command {
+		c := retryWith(jobA, input)
+		c.GetRetryJob().Step = step
+		return c
+	}
+	stop := fsmtest.Cancel(jobA)
+	stop.GetCancelJob().NoCompensation = true
+	s := newUndoScenario(t, meta.Version)
+	s.hangs = nameSet("pack")
+	s.do("charge(1) pack(0)", s.submit("1", func(b *dag.Builder) {
+		paid := b.Task("charge", sagaStep(in))
+		b.Task("pack", plainStep(zero, "charge"))
+		b.Output(b.Task("ship", plainStep(paid, "pack")))
+	}))
+	s.do("", stop, fsmtest.Release(s.takeHanging()))
+	s.rejects(correct("charge", "2"), "the retry does not run it")
+	s.rejects(correct("pack", "2"), "it reads no earlier result")
+	s.hangs = nil
+	s.dies = nameSet("ship")
+	s.do("pack(0) ship(2) -charge(charge1)", correct("ship", "2"))
+	s.rejects(correct("ship", "3"), "it reads the result of step charge, which runs again")
+	s.do("charge'(1) pack'(0) ship'(charge2) -charge(charge2)", retry)
 }

@@ -54,7 +54,29 @@ type Compensation struct {
 	// UncertainOnly narrows Partial to the tasks that the job has continued without. It is stored
 	// only if it is set.
 	UncertainOnly bool
+
+	// A long journal is compensated in pages, by one job after another. These fields are zero before
+	// meta.VersionUndoPages, and are stored only if one is set.
+
+	Next *CompensationPage // what follows By; nil if By is the last page
+	// PartlyReverted is one more than the step of a function that earlier pages have compensated in
+	// part, or 0. The step is marked only when its last entry has been compensated.
+	PartlyReverted uint32
 }
+
+// CompensationPage says where a compensation continues. Steps and entries are taken in reverse order.
+type CompensationPage struct {
+	Step  uint32   // a function
+	Entry uint64   // the last of its entries that is still to be compensated
+	Scope []uint64 // if the compensation is Partial: the steps that it covers
+}
+
+// KeyKeepsEffects returns the key that marks a job as canceled without compensation. It has no value.
+func KeyKeepsEffects(id record.JobID) []byte { return append(record.KeyData(id, record.PartUndo), 'k') }
+
+// KeepsEffects reports whether a job was canceled without compensation, by itself or with an
+// ancestor, and has not been retried since.
+func KeepsEffects(r Reader, id record.JobID) bool { return r.Get(KeyKeepsEffects(id)) != nil }
 
 // CompensationCount records how often a step was compensated.
 type CompensationCount struct{ Step, Times uint32 }
@@ -81,8 +103,17 @@ func (u *Compensation) Encode() []byte {
 		e.Raw(u.Waiter.Job[:])
 		e.Uint(uint64(u.Waiter.Step))
 	}
-	if u.UncertainOnly {
-		e.Bool(true)
+	paged := u.Next != nil || u.PartlyReverted != 0
+	if u.UncertainOnly || paged {
+		e.Bool(u.UncertainOnly)
+	}
+	if paged {
+		e.Uint(uint64(u.PartlyReverted))
+	}
+	if page := u.Next; page != nil {
+		e.Uint(uint64(page.Step))
+		e.Uint(page.Entry)
+		e.Uints(page.Scope)
 	}
 	return e
 }
@@ -105,6 +136,12 @@ func DecodeCompensation(b []byte) *Compensation {
 		copy(u.Waiter.Job[:], d.Raw(len(u.Waiter.Job)))
 		u.Waiter.Step = d.U32()
 		u.UncertainOnly = len(d.B) > 0 && d.Bool()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		u.PartlyReverted = d.U32()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		u.Next = &CompensationPage{Step: d.U32(), Entry: d.Uint(), Scope: d.Uints()}
 	}
 	d.End()
 	return u

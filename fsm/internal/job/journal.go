@@ -18,8 +18,9 @@ const (
 	MaxRunningCalls = 1_000
 	// MaxAwaited limits the entries of one suspension, and the cases of one EntryFirst.
 	MaxAwaited = 1_000
-	// MaxUndoable limits the compensations and the calls that need compensation. Each becomes a step
-	// of the compensation job, whose graph must stay below dag.MaxEncoded.
+	// MaxUndoable limits the compensations and calls that one compensation job covers. Each becomes a
+	// step of its graph, which must stay below dag.MaxEncoded. Before meta.VersionUndoPages, it is
+	// also the limit for a journal.
 	MaxUndoable = 1_000
 )
 
@@ -86,6 +87,13 @@ type Journal struct {
 	// CompensatesLate is set once the run has registered a compensation after its step. It is false
 	// before meta.VersionLateCompensations.
 	CompensatesLate bool
+
+	// Gaps are the entries that a repair has the function record again, ascending; see
+	// journal/repair.go. Each has finished, and stays stored until then.
+	Gaps []uint64
+	// KeysReused is set if a rewind has removed steps that may have run under the present keys. Like
+	// Gaps, it is zero before meta.VersionRepair.
+	KeysReused bool
 }
 
 // StepID identifies a step of a function within a run.
@@ -152,6 +160,8 @@ const (
 	sectionSignalWindow    = 9
 	sectionDiscarded       = 10
 	sectionCompensatesLate = 11
+	sectionGaps            = 12
+	sectionKeysReused      = 13
 )
 
 // MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
@@ -251,6 +261,13 @@ func (h *Journal) Encode() []byte {
 	if h.CompensatesLate {
 		e.Byte(sectionCompensatesLate)
 	}
+	if len(h.Gaps) > 0 {
+		e.Byte(sectionGaps)
+		e.Uints(h.Gaps)
+	}
+	if h.KeysReused {
+		e.Byte(sectionKeysReused)
+	}
 	return e
 }
 
@@ -296,6 +313,10 @@ func DecodeJournal(b []byte) *Journal {
 			}
 		case sectionCompensatesLate:
 			h.CompensatesLate = true
+		case sectionGaps:
+			h.Gaps = d.Uints()
+		case sectionKeysReused:
+			h.KeysReused = true
 		case sectionSignalWindow:
 			h.SignalWindow = d.U32()
 		default:

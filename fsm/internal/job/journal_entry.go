@@ -76,6 +76,43 @@ type Entry struct {
 
 	Question QuestionID // EntryQuestion
 	TakenBy  uint64     // EntryQuestion: the EntryFirst that has given the function its outcome, or 0
+
+	// The other fields are zero before meta.VersionRepair.
+	Kept      bool // it was recorded before a repair, so a replay does not compare its input
+	Skippable bool // it is kept, and a replay may never reach it; see JournalRepair.SkippableAfter
+	NoEffect  bool // a failed EntryStep was clearly rejected, at the only attempt under its key
+	// KeyGeneration is one more than the generation of a failed step's idempotency key, which a retry
+	// may since have left behind.
+	KeyGeneration uint32
+}
+
+// The bits of a stored entry's flags. The last announces a further field.
+const (
+	entryCopied = 1 << iota
+	entryKept
+	entrySkippable
+	entryNoEffect
+	entryKeyGeneration
+)
+
+func (x *Entry) flags() (flags byte) {
+	for bit, set := range [...]bool{x.Copied, x.Kept, x.Skippable, x.NoEffect, x.KeyGeneration != 0} {
+		if set {
+			flags |= 1 << bit
+		}
+	}
+	return flags
+}
+
+func (x *Entry) decodeFlags(d *record.Decoder) {
+	flags := d.Byte()
+	x.Copied = flags&entryCopied != 0
+	x.Kept = flags&entryKept != 0
+	x.Skippable = flags&entrySkippable != 0
+	x.NoEffect = flags&entryNoEffect != 0
+	if flags&entryKeyGeneration != 0 {
+		x.KeyGeneration = d.U32()
+	}
 }
 
 // QuestionID distinguishes a question from earlier ones that had the same entry number before a
@@ -120,7 +157,7 @@ func (x *Entry) RetriedIfLast() bool {
 	case EntryCall, EntryQuestion:
 		return false
 	}
-	return x.Err != nil
+	return x.Err != nil && !x.Kept // the function had handled a kept failure, and its key may have changed
 }
 
 // Accepts reports whether a signal with a name would finish the entry.
@@ -186,9 +223,12 @@ func (x *Entry) Encode() []byte {
 		e.Raw(x.Question[:])
 		e.Uint(x.TakenBy)
 	}
-	if x.TookMS != 0 || x.Copied || x.Queued != nil || x.Direct {
+	if flags := x.flags(); x.TookMS != 0 || flags != 0 || x.Queued != nil || x.Direct {
 		e.Int(x.TookMS)
-		e.Bool(x.Copied)
+		e.Byte(flags)
+	}
+	if x.KeyGeneration != 0 {
+		e.Uint(uint64(x.KeyGeneration))
 	}
 	if x.Direct {
 		e.Bool(true)
@@ -231,7 +271,8 @@ func DecodeEntry(b []byte) *Entry {
 		x.TakenBy = d.Uint()
 	}
 	if len(d.B) > 0 && !d.Bad {
-		x.TookMS, x.Copied = d.Int(), d.Bool()
+		x.TookMS = d.Int()
+		x.decodeFlags(d)
 		x.Undoable = x.Undoable && !x.Copied
 	}
 	if len(d.B) > 0 && !d.Bad && x.Kind != EntryCall {

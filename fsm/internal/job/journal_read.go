@@ -64,6 +64,7 @@ func ReadExcerpt(r Reader, step record.TaskRef, h *Journal, inMemory bool) *Exce
 	if h.ID == 0 {
 		return nil
 	}
+	h = h.ForWorker(r, step)
 	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running, Begun: h.BegunStep()}
 	h.Messages.addTo(x)
 	whole, wanted, size := h.Count <= shortJournal && !inMemory, h.Awaited, 0

@@ -14,6 +14,9 @@ import (
 type Task struct {
 	State     record.TaskState
 	Placement Placement // RETRY, PENDING
+	// Unreachable is how long its workers have waited for an unreachable service since its last
+	// counted attempt, in units of worker.unreachableUnitMS. RETRY, PENDING, STARTED.
+	Unreachable uint8
 	// RaisedLimit is the limit on attempts that its latest failure has asked for, or 0.
 	RaisedLimit  uint16
 	Dirty        bool
@@ -55,10 +58,16 @@ func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
 	if to != record.TaskPending {
 		t.Suspicion, t.Trial = 0, 0
 	}
+	if to.Ended() {
+		t.Unreachable = 0
+	}
 	t.Placement = 0
 	t.State = to
 	t.Dirty = true
 }
+
+// AvoidsWorkers reports whether the task's next attempt prefers workers that are not failing it.
+func (t *Task) AvoidsWorkers() bool { return t.Attempts > 0 || t.Unreachable > 0 }
 
 // Runs reports whether f is the fencing token of the task's latest attempt or of its speculative
 // attempt.
@@ -71,6 +80,7 @@ func (tk *Task) Abandon() {
 	}
 	tk.Suspicion, tk.Trial = 0, 0
 	tk.Placement = 0
+	tk.Unreachable = 0
 	tk.Session, tk.Speculative.Session, tk.Part, tk.Due, tk.Dirty = 0, 0, 0, 0, true
 }
 
@@ -108,7 +118,7 @@ func TaskStateOf(b []byte) record.TaskState {
 
 func (t *Task) encode(e *record.Encoder) {
 	e.Byte(byte(t.State))
-	e.Uint(uint64(t.Attempts) | uint64(t.RaisedLimit)<<32 | uint64(t.Placement)<<48)
+	e.Uint(uint64(t.Attempts) | uint64(t.RaisedLimit)<<32 | uint64(t.Placement)<<48 | uint64(t.Unreachable)<<56)
 	e.Uint(uint64(t.Crashes) | uint64(t.Trial)<<16 | uint64(t.Suspicion)<<32) // crashes are at most dag.MaxAttempts
 	e.Uint(t.Session)
 	e.Fence(t.Fence)
@@ -129,6 +139,7 @@ func (t *Task) decode(d *record.Decoder) {
 	attempts := d.Uint()
 	t.Attempts, t.RaisedLimit = uint32(attempts), uint16(attempts>>32)
 	t.Placement = Placement(attempts >> 48)
+	t.Unreachable = uint8(attempts >> 56)
 	crashes := d.Uint()
 	t.Crashes, t.Trial, t.Suspicion = uint32(uint16(crashes)), TrialGroup(crashes>>16), Suspicion(crashes>>32)
 	t.Session = d.Uint()

@@ -80,8 +80,11 @@ func (j *Job) StartBy() (ms int64, byWall bool) {
 // queue also ends at the deadline.
 
 // RetryExpiry returns the first time at which no attempt of a task may start; 0 means never.
+//
+// A task that was released for an unreachable service continues an attempt that began in time.
+// Had it waited on its worker instead, the deadline would not have stopped it either.
 func (sp *StepPlan) RetryExpiry(tk *Task) int64 {
-	if sp.Retry.DeadlineMS == 0 || tk.FirstLeaseMS == 0 {
+	if sp.Retry.DeadlineMS == 0 || tk.FirstLeaseMS == 0 || tk.Unreachable > 0 {
 		return 0
 	}
 	return tk.FirstLeaseMS + sp.Retry.DeadlineMS + 1

@@ -52,7 +52,7 @@ func noteBegun(t *txn.Tx, c report) bool {
 	}
 	h := f.header()
 	// The step's entry may have overtaken the report, or the journal may have been cut since the grant.
-	if step.Number != h.Count+1 || h.ID > fence.Index || (!l.Revoked && f.promote(h) != nil) {
+	if step.Number != h.Visible()+1 || h.ID > fence.Index || (!l.Revoked && f.promote(h) != nil) {
 		return false
 	}
 	h.ID = cmp.Or(h.ID, fence.Index)

@@ -18,6 +18,10 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		tk := &j.Steps[i].Task
 		checkEntries(c, ref, h, !tk.State.Ended() && !h.Stopped)
 		checkReceipts(c, ref, h)
+		if slices.ContainsFunc(h.Gaps, func(n uint64) bool { return n > h.Count || h.Runs(n) }) {
+			c.Bad("function %s has the gaps %v, with %d entries and the running calls %v",
+				ref, h.Gaps, h.Count, h.Running)
+		}
 		if (h.Hold != nil || h.Unexpected) && j.State.Ended() {
 			c.Bad("function %s has ended, and is still offered to new workers", ref)
 		}

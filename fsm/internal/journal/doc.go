@@ -42,6 +42,8 @@
 //     graph, it cuts everything. A rewind cuts at an entry that an operator names (rewind.go). A
 //     receipt is the copy of a message that a rewind has cut, and keeps it from being sent twice
 //     (receipts.go).
+//   - A repair is a retry with a corrected input. It keeps the entries that have succeeded, and turns
+//     the failed ones into gaps, which the function records again (repair.go).
 //   - Continue-as-new ends a run of the function, and replaces the whole journal by one entry with
 //     the next input. If the job's graph continues as new instead, the journal is deleted.
 //

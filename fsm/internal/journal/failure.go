@@ -94,19 +94,28 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	if rec.Error == nil {
 		rec.Error = failure
 	}
-	w, r := a.check(h, &fsmpb.WriteJournal{After: h.Count, Records: []*fsmpb.JournalRecord{rec}})
+	n := h.Visible() + 1
+	if len(h.Gaps) > 0 && !a.fitsGap(n, rec) && (!a.dropGaps(h) || h.Leftover > 0) {
+		return false
+	}
+	w, r := a.check(h, &fsmpb.WriteJournal{After: n - 1, Records: []*fsmpb.JournalRecord{rec}})
 	if r != nil || a.promote(h) != nil {
 		return false
 	}
 	if h.ID == 0 {
 		h.ID = a.fence.Index
 	}
-	a.append(h, w.entries[0])
-	uncertain.StepFailed(a.t, a.j, a.ref, h, h.Count, w.entries[0])
-	for _, n := range rec.Handles {
-		a.markHandled(n, h.Count)
+	a.noteKeyGeneration(w.entries[0])
+	if h.IsGap(n) {
+		a.fill(h, n, w.entries[0])
+	} else {
+		a.append(h, w.entries[0])
 	}
-	h.Awaited = []uint64{h.Count} // so that the next grant brings the entry
+	uncertain.StepFailed(a.t, a.j, a.ref, h, n, w.entries[0])
+	for _, handled := range rec.Handles {
+		a.markHandled(handled, n)
+	}
+	h.Awaited = []uint64{n} // so that the next grant brings the entry
 	a.save(h)
 	tk := a.task()
 	lease.KeepPlace(a.t, a.j, a.ref.Step)
@@ -115,17 +124,28 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	return true
 }
 
-// noteRejection is called before a worker's entry e is appended. If e is a step with a permanent
+// noteRejection is called before a worker's entry e becomes entry n. If e is a step with a permanent
 // error, it notes that the step may have had an effect, unless the error is a rejection and this
 // was the step's first attempt. A rejection says nothing about earlier attempts.
-func (a attempt) noteRejection(h *job.Journal, e *job.Entry) {
+func (a attempt) noteRejection(h *job.Journal, n uint64, e *job.Entry) {
 	if e.Kind != job.EntryStep || e.Err == nil {
 		return
 	}
 	tk := a.task()
 	triedBefore := h.BegunStep() != nil || tk.Attempts > 0 || tk.Crashes > 0
-	if triedBefore || !uncertain.Rejects(e.Err) {
-		uncertain.StepFailed(a.t, a.j, a.ref, h, h.Count+1, e)
+	a.noteKeyGeneration(e)
+	if triedBefore || !uncertain.RejectsIn(a.t, e.Err) {
+		uncertain.StepFailed(a.t, a.j, a.ref, h, n, e)
+		return
+	}
+	// Only a strict function reports the steps that it has begun.
+	e.NoEffect = h.Strict && !h.KeysReused && a.t.Since(meta.VersionRepair)
+}
+
+// noteKeyGeneration lets a repair name the idempotency key of the failed step e.
+func (f function) noteKeyGeneration(e *job.Entry) {
+	if f.t.Since(meta.VersionRepair) {
+		e.KeyGeneration = 1 + f.j.TimesUndone(f.t, f.ref.Step, f.j.Plan.Steps[f.ref.Step].Step)
 	}
 }
 

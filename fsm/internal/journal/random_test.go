@@ -118,6 +118,9 @@ func (h *history) value() *fsmpb.Value {
 
 func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
 	kind := []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9, 10}[h.r.IntN(10)]
+	if old := h.hiddenEntry(a, number); old != nil && h.r.IntN(8) > 0 { // mostly, the code follows its journal
+		kind = uint32(old.Kind)
+	}
 	rec := &fsmpb.JournalRecord{Kind: kind, TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
 	if number > 1 && h.r.IntN(2) == 0 {
 		rec.Handles = []uint64{1 + h.r.Uint64N(number-1)}
@@ -238,6 +241,10 @@ func (h *history) write(a *attempt) (ends bool) {
 
 func (h *history) operate() {
 	id := h.jobs[h.r.IntN(len(h.jobs))]
+	if h.r.IntN(4) == 0 {
+		h.repair(id)
+		return
+	}
 	all := []*fsmpb.Command{
 		fsmtest.Cancel(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Pause(id, ""), fsmtest.Resume(id), fsmtest.Resume(id),
 		fsmtest.Purge(id), fsmtest.Signal(id, "", "", "1"), fsmtest.Signal(id, "", "", "2"),
@@ -307,6 +314,7 @@ func (h *history) finish() {
 			if _, state, err := v.JobHead(id); err == nil && !state.Ended() {
 				cmds = append(cmds, fsmtest.Resume(id), fsmtest.Signal(id, "", "", "3"))
 				cmds = append(cmds, h.settleRemovedCalls(id, retried)...)
+				cmds = append(cmds, cancelIfHeldAtGap(v, id)...)
 			}
 		}
 		v.Close()

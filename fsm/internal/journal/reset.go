@@ -49,6 +49,7 @@ func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed 
 	}
 	removed := func(n uint64) bool { return n > keep }
 	h.Running, h.Queued, h.Awaited = slices.DeleteFunc(h.Running, removed), slices.DeleteFunc(h.Queued, removed), nil
+	h.Gaps = slices.DeleteFunc(h.Gaps, removed)
 	if putBack && f.t.Since(meta.VersionAccounts) && f.soleReceiver() {
 		return f.deleteLeftover(h, true, cutBudget())
 	}
@@ -160,6 +161,7 @@ func Rerun(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	if action == dag.RerunRepeat {
 		f.dropReceipts(h) // a compensation may have been registered ahead for one of them
 		h.Begun = nil     // what follows the cut runs under new keys
+		h.KeysReused = false
 		f.truncate(h, f.uncompensated(h), true)
 	}
 	if h.Count > 0 && f.entry(h.Count).RetriedIfLast() {
@@ -191,7 +193,7 @@ func (f function) uncompensated(h *job.Journal) (keep uint64) {
 func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 	e := f.entry(n)
 	f.withdrawAfterCut(h, n, e)
-	if e.Kind != job.EntryCall || (e.HandledBy != 0 && e.HandledBy <= h.Count) {
+	if e.Kind != job.EntryCall || (e.HandledBy != 0 && e.HandledBy <= h.Count) || h.IsGap(n) {
 		return
 	}
 	e.HandledBy = 0

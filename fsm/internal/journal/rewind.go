@@ -61,6 +61,7 @@ func (f function) cut(h *job.Journal, keep uint64) {
 	f.truncate(h, keep, true)
 	h.Messages.Wait = nil
 	h.RewindTo = 0
+	h.KeysReused = f.t.Since(meta.VersionRepair)
 	h.Begun = nil
 	h.Failing = nil
 	payload.DropCheckpoints(f.t, f.ref, f.task())

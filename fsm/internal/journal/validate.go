@@ -32,8 +32,8 @@ func (f function) check(h *job.Journal, c *fsmpb.WriteJournal) (*checkedWrite, *
 	switch {
 	case !f.j.Plan.Steps[f.ref.Step].Plain():
 		return nil, invalid("a durable function cannot be an item of a map or fold: run it in a child job for each item")
-	case c.After != h.Count:
-		return nil, refusal.New(refusal.CodeConflict, "the journal has %d entries, not %d: replay the function", h.Count, c.After)
+	case c.After != h.Visible():
+		return nil, refuseLength(h, c)
 	case len(c.Records) > job.MaxWriteRecords || len(c.Await) > job.MaxAwaited || len(c.Cancel) > job.MaxRunningCalls:
 		return nil, invalid("a write can have %d records, await %d entries and cancel %d calls", job.MaxWriteRecords, job.MaxAwaited, job.MaxRunningCalls)
 	case c.NextInput != nil && (c.Suspend || len(c.Records) > 0):
@@ -73,7 +73,12 @@ func (f function) check(h *job.Journal, c *fsmpb.WriteJournal) (*checkedWrite, *
 		w.nextInput, r = f.checkValue(w, c.NextInput)
 		return w, r
 	}
-	return w, checkLimits(h, w)
+	return w, f.checkLimits(h, w)
+}
+
+func refuseLength(h *job.Journal, c *fsmpb.WriteJournal) *refusal.Refusal {
+	return refusal.New(refusal.CodeConflict,
+		"the journal has %d entries, not %d: replay the function", h.Visible(), c.After)
 }
 
 func inRange(numbers []uint64, last uint64) bool {
@@ -207,7 +212,7 @@ func (f function) checkCompensation(graph []byte, scope []string) ([]byte, *refu
 }
 
 // checkLimits refuses a write that would make the journal too large.
-func checkLimits(h *job.Journal, w *checkedWrite) *refusal.Refusal {
+func (f function) checkLimits(h *job.Journal, w *checkedWrite) *refusal.Refusal {
 	size, undoable := h.Bytes, h.Undoable
 	for _, e := range w.entries {
 		size += e.Size()
@@ -222,7 +227,7 @@ func checkLimits(h *job.Journal, w *checkedWrite) *refusal.Refusal {
 		return refusal.New(refusal.CodeTooLarge, "a function can record at most %d entries: %s", job.MaxJournalEntries, advice)
 	case size > h.MaxBytes():
 		return refusal.New(refusal.CodeTooLarge, "a function can record at most %d MiB: %s", job.MaxJournalBytes>>20, advice)
-	case undoable > job.MaxUndoable:
+	case undoable > job.MaxUndoable && !f.t.Since(meta.VersionUndoPages):
 		return refusal.New(refusal.CodeTooLarge, "a function can have at most %d compensations, counting the calls that have some: %s", job.MaxUndoable, advice)
 	case len(w.calls) > 0 && len(h.Running)+len(w.calls) > job.MaxRunningCalls:
 		return refusal.New(refusal.CodeTooLarge, "a function can run at most %d calls at a time: wait for one first", job.MaxRunningCalls)

@@ -57,6 +57,11 @@ func Write(t *txn.Tx, c *fsmpb.WriteJournal) txn.Answer {
 	if c.After > h.Count && t.Since(meta.VersionStableIDs) { // the lease has survived a restore
 		return txn.Answer{Refusal: a.requeue("the journal of job %s is shorter than the worker's copy: the function is replayed")}
 	}
+	if len(h.Gaps) > 0 && len(c.Records) > 0 && h.Leftover == 0 {
+		if r := a.fillGaps(h, c); r != nil {
+			return txn.Answer{Refusal: r, State: a.j.State}
+		}
+	}
 	if h.Leftover > 0 {
 		return txn.Reject(refusal.CodeOverloaded, "a retry is still cutting the journal: repeat the write later")
 	}
@@ -113,7 +118,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		if w.received != nil && w.received[i] != "" {
 			a.finishWithSignal(e, w.received[i])
 		}
-		a.noteRejection(h, e)
+		a.noteRejection(h, h.Count+1, e)
 		a.append(h, e)
 		a.noteLateCompensation(h, e, c.Records[i])
 		if e.Kind == job.EntryCall {

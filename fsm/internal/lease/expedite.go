@@ -32,7 +32,7 @@ func Expedite(t *txn.Tx, j *job.Job) uint32 {
 		}
 	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) {
 		note(ref, tk.Part)
-		if tk.Attempts > 0 {
+		if tk.AvoidsWorkers() {
 			tk.Placement = job.Expedited
 		}
 		t.MarkTask(j, ref, tk)

@@ -14,7 +14,7 @@ import (
 // CancelJob ends a job as CANCELED: none of its tasks starts any more, and the leases of running
 // ones are revoked. It implements sdk.Client.Cancel.
 //
-// Refusals: NOT_FOUND.
+// Refusals: NOT_FOUND. Without compensation, also those of keepEffects.
 //
 // If repeated, or if the job has ended: it returns the job's state and changes nothing, except
 // that it replaces worker.ReasonLetFinish.
@@ -22,6 +22,11 @@ func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
 		return txn.UnknownJob(c.Job)
+	}
+	if c.NoCompensation && t.Since(meta.VersionKeepEffects) {
+		if r := keepEffects(t, j); r != nil {
+			return txn.Answer{Refusal: r}
+		}
 	}
 	if !j.State.Ended() {
 		j.Reason = refusal.Truncate(c.Reason, 1024)

@@ -83,6 +83,12 @@ func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refus
 	return nil
 }
 
+// A fork would repeat the work that has succeeded, so the refusals advise these instead.
+const (
+	adviseItemAlone = "if an item fails without an effect, submit the corrected one as a job of its own"
+	adviseRepair    = "cancel the job, and then correct it with `fanfold job retry --input`"
+)
+
 // mayChangeInput refuses to change the input of a step that still depends on its current one: the
 // step is running, has begun to process it as a list, waits for a signal whose subject comes from
 // it, or may have to be compensated with it.
@@ -98,19 +104,17 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	case record.TaskPending:
 		if !groupIsNew(t, j, i) {
 			return refusal.New(refusal.CodeConflict,
-				"step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another",
-				sp.Step.Name, j.ID, sp.Step.Name)
+				"step %s of job %s is processing its list, which cannot change: "+adviseItemAlone, sp.Step.Name, j.ID)
 		}
 	case record.TaskWaiting:
 		if sp.Opts.Subject != "" {
 			return refusal.New(refusal.CodeConflict,
-				"step %s of job %s is waiting for a signal whose subject comes from its input: `fanfold job fork` starts a new job with another input",
+				"step %s of job %s is waiting for a signal whose subject comes from its input: "+adviseRepair,
 				sp.Step.Name, j.ID)
 		}
 		if sp.Step.Kind == dag.StepJobs {
 			return refusal.New(refusal.CodeConflict,
-				"step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another",
-				sp.Step.Name, j.ID, sp.Step.Name)
+				"step %s of job %s is processing its list, which cannot change: "+adviseItemAlone, sp.Step.Name, j.ID)
 		}
 	}
 	if t.Since(meta.VersionRerun) && !s.Compensated() {
@@ -122,20 +126,20 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 			// The step has lost a race or is waiting to resume after a retry, and may still
 			// continue with its list.
 			return refusal.New(refusal.CodeConflict,
-				"step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another",
+				"step %s of job %s has processed a part of its list, so the list cannot change: "+adviseItemAlone,
 				sp.Step.Name, j.ID)
 		}
 		recorded := sp.Step.Function() && job.ReadJournal(t, j.Ref(i)).Count > 0 // a retry keeps the journal
 		mayHaveActed := begun || recorded || (began && sp.Plain())
 		if sp.Step.Compensable() && mayHaveActed {
 			return refusal.New(refusal.CodeConflict,
-				"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
+				"step %s of job %s may have to be compensated with the input that it had: "+adviseRepair,
 				sp.Step.Name, j.ID)
 		}
 	}
 	if begun && sp.Step.Undo != nil {
 		return refusal.New(refusal.CodeConflict,
-			"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
+			"step %s of job %s may have to be compensated with the input that it had: "+adviseRepair,
 			sp.Step.Name, j.ID)
 	}
 	return nil

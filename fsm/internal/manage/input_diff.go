@@ -25,16 +25,25 @@ type inputDiff struct {
 	size     int             // of both inputs
 	compared int             // bytes that were read so far
 	known    map[string]bool // by the JSON of an expression
+	unknown  bool            // the new input is not known; the other fields are then zero
 }
 
-func newInputDiff(a Ancestry, j *job.Job, input []byte) (*inputDiff, *refusal.Refusal) {
+// checkInput validates an operator's input.
+func checkInput(input []byte) *refusal.Refusal {
 	if len(input) > job.MaxInline {
-		return nil, refusal.New(refusal.CodeTooLarge,
+		return refusal.New(refusal.CodeTooLarge,
 			"the input of a retry is limited to %d bytes: pass a reference to large data", job.MaxInline)
 	}
 	if !json.Valid(input) {
-		return nil, refusal.New(refusal.CodeInvalid, "the input of a retry must be a JSON document")
+		return refusal.New(refusal.CodeInvalid, "the input of a retry must be a JSON document")
 	}
+	return nil
+}
+
+// anyInputDiff stands for an input that is not known yet, so that every part counts as changed.
+func anyInputDiff() *inputDiff { return &inputDiff{unknown: true} }
+
+func newInputDiff(a Ancestry, j *job.Job, input []byte) *inputDiff {
 	d := &inputDiff{known: map[string]bool{}}
 	d.old = job.Source{InlineValues: j.InlineValues, R: a, ID: j.ID, Graph: j.Plan.Graph}
 	stored := j.InputOf(a, j.ID)
@@ -47,14 +56,16 @@ func newInputDiff(a Ancestry, j *job.Job, input []byte) (*inputDiff, *refusal.Re
 	d.new = d.old
 	d.new.Input = job.EncodeValue(job.Value{Inline: input})
 	d.size = int(stored.Size()) + len(input)
-	return d, nil
+	return d
 }
 
-// affects reports whether an expression reads a part of the input that differs.
+// affects reports whether an expression reads a part of the input that differs. d may be nil.
 func (d *inputDiff) affects(e *dag.Expr) bool {
 	switch {
+	case d == nil:
+		return false
 	case picksInput(e):
-		return d.differs(e)
+		return d.unknown || d.differs(e)
 	case e.Of != nil:
 		return d.affects(e.Of)
 	}

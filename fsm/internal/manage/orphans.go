@@ -42,7 +42,7 @@ func IndexFailedChild(t *txn.Tx, j *job.Job) {
 }
 
 // FailedChildren returns up to limit attached children of a job that have failed or were canceled.
-func FailedChildren(r job.Committed, parent record.JobID, limit int) (ids []record.JobID) {
+func FailedChildren(r keyLister, parent record.JobID, limit int) (ids []record.JobID) {
 	prefix := keyFailedChildren(parent)
 	r.Ascend(prefix, record.PrefixEnd(prefix), limit, func(key, _ []byte) {
 		ids = append(ids, record.JobID(key[len(prefix):]))

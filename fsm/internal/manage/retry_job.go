@@ -18,16 +18,19 @@ import (
 // Refusals: NOT_FOUND, NOT_ENDED (the job is running), CONFLICT (it has succeeded, is being
 // compensated, was replaced, is a child job that only its parent can retry, or would overlap another
 // job of its schedule), TYPE_MISMATCH (its tasks are in use with other types), EXISTS (another job
-// holds its unique key, or that of its top-level job). With an input, also those of PlanInputChange.
+// holds its unique key, or that of its top-level job). With an input, also those of PlanRepair.
 func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
 		return txn.UnknownJob(c.Job)
 	}
+	if (len(c.Input) > 0 || len(c.NoEffect) > 0) && t.Since(meta.VersionRepair) {
+		return repairJob(t, j, job.Repair{Input: c.Input, Step: c.Step, NoEffect: c.NoEffect})
+	}
 	if r := MayRetry(t, j); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	change, r := prepareInput(t, j, c.Input)
+	change, r := prepareInputV10(t, j, c.Input)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -58,7 +61,7 @@ func MayRetry(t *txn.Tx, j *job.Job) *refusal.Refusal {
 func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	r := mayReopen(t, j)
 	if r == nil {
-		reopen(t, j, nil)
+		r = reopenRepaired(t, j, j.PendingRepair(t))
 	}
 	return r
 }
@@ -80,6 +83,7 @@ func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
 	t.M.Hooks.EndUndone(t, j)
 	forgetFailedChild(t, j)
 	forgetCancellation(t, j)
+	forgetPendingRepair(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
 	lease.Pin(t, j)
 	submit.RetakeKey(t, j)
@@ -98,6 +102,7 @@ func reopen(t *txn.Tx, j *job.Job, change *InputChange) {
 	t.M.Hooks.JobReopened(t, j)
 	if change != nil { // only now is the job's size counted under its new state
 		change.replaceInput(t, j)
+		storePending(t, change.children)
 	}
 	workflow.Start(t, j)
 	// Keep the failure if the job has failed again at once.

@@ -29,6 +29,7 @@ func rerun(t *txn.Tx, j *job.Job, change *InputChange) {
 		switch {
 		case action.Runs():
 			rerunStep(t, j, i, action, history[n])
+			change.repairJournal(t, j, i)
 			j.Left++
 		case !history[n].Succeeded && s.State != record.TaskSkipped:
 			s.SetState(j.Ref(i), record.TaskBlocked)
@@ -81,6 +82,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 		if action == dag.RerunReset {
 			s.Marks &= job.MarkMayHaveActed
 			s.DelayDue = 0
+			forgetCorrection(t, j, i)
 		}
 	// The step's child jobs were compensated. They run again under the same IDs and deliver a new
 	// result.

@@ -20,7 +20,8 @@ const (
 	Version8 = 8 // commit 541f3c9e
 	Version9 = 9 // commit 0a328aab
 
-	Version10 = 10 // release 0.8
+	Version10 = 10 // commit 91878987
+	Version11 = 11 // release 0.9
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -156,11 +157,19 @@ const (
 	VersionRetryInput    = Version10 // RetryJob.input, and the marks that show that a task had no effect
 	VersionForks         = Version10 // a job records its forks, and a fork may replace it
 	VersionKeptSuccesses = Version10 // a retry keeps the successful attempt of a task that it runs again
+
+	VersionClearRejections = Version11 // a permanent error that mentions a lost response is no rejection
+	VersionRepair          = Version11 // RetryJob.step and no_effect, and new inputs for functions and children
+	VersionKeepEffects     = Version11 // CancelJob.no_compensation
+	VersionUndoPages       = Version11 // the compensation of a long journal takes several jobs
+
+	VersionUnreachable  = Version11 // FailTask.unreachable_ms
+	VersionRetryRecheck = Version11 // a retry that waits for a busy worker looks for a free one within seconds
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version10
+const Version = Version11
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {

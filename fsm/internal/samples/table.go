@@ -256,4 +256,7 @@ var Table = []Row{
 	{Golden: &fsmpb.RetryJob{Job: id, Input: []byte("1")}},
 	{Golden: submitWith(&fsmpb.JobOptions{ForkOf: id, ForkReplaces: true})},
 	{Golden: submitWith(&fsmpb.JobOptions{Forks: [][]byte{id}, ReplacedBy: id, ReplacedDescendant: id})},
+	{Golden: &fsmpb.RetryJob{Job: id, Input: []byte("1"), Step: "s", NoEffect: []string{"s"}}},
+	{Target: RunningJob, Golden: &fsmpb.CancelJob{Job: id, NoCompensation: true}},
+	{Golden: &fsmpb.FailTask{Session: 9, Fence: fence, Task: task, UnreachableMs: 20_000}},
 }

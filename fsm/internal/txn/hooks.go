@@ -86,6 +86,11 @@ type Hooks interface {
 	// FunctionRerun is called when a retry is about to run a durable function again. The job is as
 	// for StepCleared.
 	FunctionRerun(t *Tx, j *job.Job, i uint32, action dag.RerunAction)
+	// FunctionRepaired follows FunctionRerun if the retry repairs the function.
+	FunctionRepaired(t *Tx, j *job.Job, i uint32, r *job.JournalRepair)
+	// NoEffectConfirmed is called when an operator's retry of j says that a step has had no effect
+	// under a key. label is the operator's name for the step.
+	NoEffectConfirmed(t *Tx, j *job.Job, label, key string)
 	// MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
 	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
 	// FamilyResumed is called when a child job or compensation job is retried alone while its

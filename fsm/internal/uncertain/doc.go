@@ -14,7 +14,8 @@
 //   - A rejection is a permanent error that the handler itself has chosen, such as "card declined".
 //     It shows that this attempt had no effect, and says nothing about earlier ones. An error that
 //     the worker raises itself, as for a result that is too large, is no rejection, and is noted as
-//     Failed (rejection.go).
+//     Failed (rejection.go). Nor is a permanent error that mentions a timeout, a broken connection
+//     or a gateway error (lost_response.go).
 //   - A note is covered if the step's compensation includes its task. An Unknown note always is. A
 //     Failed note is covered only if the step has the option UndoUncertain or is a durable
 //     function. A covered task normally waits until its job is compensated. With UndoUncertain, a

@@ -27,9 +27,10 @@ func KeyIndex(namespace string, id record.JobID) []byte {
 func ParseIndex(key []byte) record.JobID { return record.JobID(key[len(key)-len(record.JobID{}):]) }
 
 // Index adds an ended job to the index, if it belongs there. A job whose compensation is running or
-// stuck does not: its list is not final, and a stuck one is a problem of its own.
+// stuck does not: its list is not final, and a stuck one is a problem of its own. Neither does a job
+// whose effects an operator has chosen to keep.
 func Index(t *txn.Tx, j *job.Job) {
-	if !mayBeIndexed(t, j) || job.AwaitsCompensation(t, j.ID) {
+	if !mayBeIndexed(t, j) || job.AwaitsCompensation(t, j.ID) || KeepsEffects(t, j) {
 		return
 	}
 	t.Spend(txn.KeyCost)
@@ -50,4 +51,9 @@ func Unindex(t *txn.Tx, j *job.Job) {
 
 func mayBeIndexed(t *txn.Tx, j *job.Job) bool {
 	return j.State != record.JobSuccess && j.Plan.Graph.Compensable() && t.Since(meta.VersionUnknownOutcomes)
+}
+
+// KeepsEffects is job.KeepsEffects for a transaction, which must not read the mark before its version.
+func KeepsEffects(t *txn.Tx, j *job.Job) bool {
+	return t.Since(meta.VersionKeepEffects) && job.KeepsEffects(t, j.ID)
 }

@@ -37,7 +37,7 @@ func noteLate(t *txn.Tx, j *job.Job, at record.TaskRef, o Outcome, name, key str
 func noteStep(t *txn.Tx, j *job.Job, at record.TaskRef, h *job.Journal, o Outcome, step job.StepID) {
 	function := j.Plan.Steps[at.Step].Step
 	key := job.IdempotencyKey(j.Ref(at.Step), function.Name, j.TimesUndone(t, at.Step, function))
-	noteLate(t, j, at, o, step.Name, key+keySuffix(h, step.Name, step.Occurrence))
+	noteLate(t, j, at, o, step.Name, key+h.KeySuffix(step.Name, step.Occurrence))
 }
 
 // StepMissed notes the step e at entry at.Shard, for which a function has registered a compensation by
@@ -60,7 +60,7 @@ func CallEnded(t *txn.Tx, j *job.Job, at record.TaskRef, h *job.Journal, e *job.
 	if task := &child.Plan.Steps[0]; len(child.Steps) == 1 && task.Plain() {
 		tk := &child.Steps[0].Task
 		failedAtOnce := tk.State == record.TaskDead && tk.Attempts == 1 && tk.Crashes == 0 && child.Round == 0
-		rejected := failedAtOnce && task.Retry.MaxAttempts > 1 && cause != nil && Rejects(cause)
+		rejected := failedAtOnce && task.Retry.MaxAttempts > 1 && cause != nil && RejectsIn(t, cause)
 		if neverRan := tk.Fence == (record.Fence{}); neverRan || rejected {
 			return
 		}

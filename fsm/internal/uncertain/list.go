@@ -1,8 +1,6 @@
 package uncertain
 
 import (
-	"fmt"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -114,17 +112,8 @@ func describe(r reader, j *job.Job, step *dag.Step, n note) (Task, bool) {
 	}
 	e := job.ReadEntry(r, function, n.ref.Shard)
 	task.Step += "/" + e.Name
-	task.Key = job.IdempotencyKey(function, step.Name, n.generation) + keySuffix(h, e.Name, e.Occurrence)
+	task.Key = job.IdempotencyKey(function, step.Name, n.generation) + h.KeySuffix(e.Name, e.Occurrence)
 	return task, e.Kind == job.EntryStep && e.Err != nil
-}
-
-// keySuffix returns what the SDK adds to the idempotency key of a function for one of its steps.
-func keySuffix(h *job.Journal, step string, occurrence uint64) string {
-	suffix := fmt.Sprintf("#%s#%d", step, occurrence)
-	if h.Run > 0 {
-		return fmt.Sprintf("@%d%s", h.Run, suffix)
-	}
-	return suffix
 }
 
 // caughtFunctions lists the functions with compensations whose failure the job has caught or

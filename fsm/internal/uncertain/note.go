@@ -211,3 +211,16 @@ func Compensated(t *txn.Tx, j *job.Job, step uint32) {
 		return true
 	})
 }
+
+// Forget deletes the notes of a step that an operator has found to have had no effect, under all of
+// its keys. For a function, entry says which of its steps or calls that is.
+func Forget(t *txn.Tx, j *job.Job, step uint32, entry uint64) {
+	isFunction := j.Plan.Steps[step].Step.Function()
+	t.Scan(record.BigEndian.AppendUint32(keyNotes(j.ID), step), func(key, value []byte) bool {
+		t.Spend(txn.KeyCost)
+		if !isFunction || decodeNote(j.ID, key, value).ref.Shard == entry {
+			t.Del(key)
+		}
+		return true
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // A permanent error shows that an attempt had no effect only if the handler chose it. Workers also
@@ -24,7 +26,20 @@ var undeliveredResults = []string{
 	"the command wrote more than ",        // fanfold worker
 }
 
-// Rejects reports whether a permanent error shows that its attempt had no effect.
+// ClearlyRejects reports whether a permanent error shows that its attempt had no effect. Retries and
+// compensations both go by it.
+func ClearlyRejects(e *fsmpb.Error) bool { return Rejects(e) && !mentionsLostResponse(e) }
+
+// RejectsIn applies the definition of a rejection that the cluster's version has.
+func RejectsIn(t *txn.Tx, e *fsmpb.Error) bool {
+	if t.Since(meta.VersionClearRejections) {
+		return ClearlyRejects(e)
+	}
+	return Rejects(e)
+}
+
+// Rejects reports whether a permanent error is one that the handler has chosen. Before
+// meta.VersionClearRejections, that alone makes it a rejection.
 func Rejects(e *fsmpb.Error) bool {
 	switch e.GetType() {
 	case "fanfold._context.Permanent", "fanfold._context.Discard": // raised by a Python handler

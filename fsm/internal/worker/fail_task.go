@@ -22,7 +22,8 @@ import (
 
 // FailTask handles a worker's report of failure. The task waits for its backoff, or dies if it has
 // no attempts left or the error is permanent. The report may instead ask to snooze, requeue after a
-// rate limit, or discard the task, or say that it crashed. None of these counts as an attempt.
+// rate limit, or discard the task, or say that it crashed or could not reach a service. None of
+// these counts as an attempt.
 //
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
@@ -77,6 +78,10 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fs
 	}
 	if c.RateLimitedMs > 0 {
 		requeueRateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
+		return txn.Answer{Job: j.ID, State: j.State}
+	}
+	if releasesUnreachable(t, j, ref, tk, c) {
+		releaseUnreachable(t, j, ref, tk, s, fence, l, c)
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
@@ -136,12 +141,12 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	discard := a.discard || slices.Contains(retry.DiscardOn, a.err.Type)
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
 	gaveUp := (permanent || discard) && !a.exhausted // because of the error, not for lack of attempts
-	rejected := gaveUp && uncertain.Rejects(a.err)
+	rejected := gaveUp && uncertain.RejectsIn(t, a.err)
 	if !rejected || tk.Attempts > 0 { // an earlier attempt has no note if it preceded the upgrade
 		uncertain.Note(t, j, ref, uncertain.Failed)
 	}
 	only := tk.Attempts+tk.Crashes == 0 && j.Plan.Steps[ref.Step].Plain()
-	clearlyRejected := rejected && !mentionsLostResponse(a.err)
+	clearlyRejected := rejected && (t.Since(meta.VersionClearRejections) || !uncertain.MentionsLostResponseV10(a.err))
 	noEffect := clearlyRejected || (permanent && undecodedInput(a.err))
 	if only && noEffect && t.Since(meta.VersionRetryInput) {
 		t.MarkStep(j, ref.Step, job.MarkRejected)
@@ -164,6 +169,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	}
 	lease.RecordAttempt(t, ref, tk, s, f, l, a.why, a.err)
 	tk.Attempts++
+	tk.Unreachable = 0
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
@@ -345,21 +351,4 @@ func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,
 // a change needs a new cluster version.
 func undecodedInput(e *fsmpb.Error) bool {
 	return e.GetType() == "*sdk.CodecError" && strings.HasPrefix(e.GetMessage(), "the input does not fit ")
-}
-
-// lostResponses are parts of the types and messages of timeouts and broken connections, in several
-// languages. They decide the effect of log entries, so a change needs a new cluster version.
-var lostResponses = []string{
-	"timeout", "Timeout", "TIMEOUT", "timed out", "Timed out", "TIMEDOUT", "deadline exceeded", "DeadlineExceeded",
-	"DEADLINE_EXCEEDED", "context canceled", "EOF", "connection reset", "Connection reset", "ConnectionReset",
-	"CONNRESET", "connection closed", "Connection closed", "Connection aborted", "broken pipe", "Broken pipe", "EPIPE",
-	"socket hang up",
-}
-
-// mentionsLostResponse reports whether a permanent error looks like a request without an answer.
-// Handlers wrap every error in Permanent to say "never retry a payment", which is no claim that
-// nothing was paid. A false match only costs the operator a fork.
-func mentionsLostResponse(e *fsmpb.Error) bool {
-	text := e.GetType() + " " + e.GetMessage()
-	return slices.ContainsFunc(lostResponses, func(part string) bool { return strings.Contains(text, part) })
 }

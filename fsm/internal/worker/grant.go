@@ -114,8 +114,8 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		case journal != nil && (journal.Hold != nil || journal.Unexpected):
 			g = t.M.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
 			waitMS = waitForNewWorker(t, ref, journal, g.Session)
-		case tk.Attempts > 0:
-			g, waitMS = t.M.PlaceRetry(from, g)
+		case tk.AvoidsWorkers():
+			g, waitMS = t.M.PlaceRetry(from, g, tk.Unreachable > 0)
 			if tk.Placement == job.Expedited {
 				waitMS = 0
 			} else if t.Since(meta.VersionTurns) {
