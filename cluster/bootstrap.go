@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
@@ -65,8 +66,8 @@ func (n *Node) bootstrapOrJoin(ctx context.Context) error {
 			return nil
 		}
 		n.absentPeers.Store(&poll.absent)
-		if err != nil && err.Error() != lastError {
-			lastError = err.Error()
+		if err != nil && gist(err) != lastError {
+			lastError = gist(err)
 			n.logger.Warn("this node has no data and cannot start yet", "error", err)
 		} else if round%50 == 10 {
 			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft",
@@ -77,13 +78,22 @@ func (n *Node) bootstrapOrJoin(ctx context.Context) error {
 	return nil
 }
 
+// gist returns the part of an error that stays the same while its cause does. One about clocks has
+// the current time.
+func gist(err error) string {
+	if secret.BlamesClock(err) {
+		return checks.AbsentOtherClock
+	}
+	return err.Error()
+}
+
 // peerPoll is what a node without data has learned from asking every other node once.
 type peerPoll struct {
 	empty   int      // nodes that have no data either
 	absent  []string // IDs of the peers that did not respond
 	silence error    // why addresses did not respond, such as a certificate of another CA
 	cluster bool     // some node belongs to a cluster
-	foreign bool     // some node has another secret, and may belong to a cluster
+	foreign bool     // some node has another secret or clock, and may belong to a cluster
 	joined  bool
 }
 
@@ -98,13 +108,19 @@ func (n *Node) mayBootstrap(p peerPoll) bool {
 // pollSeeds asks every seed address once, and starts to join a cluster if it finds one. err says
 // why that failed, or which peer prevents a bootstrap.
 func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
+	var unlistedMembers []*apiv1.ClusterStatusResponse
 	for _, address := range n.seedAddresses() {
 		status, unreachable := n.statusOf(ctx, address)
 		id := n.peerAt(address)
+		peer := cmp.Or(id, address)
 		switch code := connect.CodeOf(unreachable); {
+		case secret.BlamesClock(unreachable):
+			n.dialed.Disconnect(address) // the peer checks a certificate once for each connection
+			poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherClock)
+			poll.foreign = true
+			err = fmt.Errorf("the clocks of %s and this node differ; correct the wrong one: %w", peer, unreachable)
 		case errors.Is(unreachable, secret.ErrOther), n.cfg.hasSecret() && lacksCredential(unreachable):
-			peer := cmp.Or(id, address)
-			poll.absent = append(poll.absent, peer+" (which has another secret)")
+			poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherSecret)
 			poll.foreign = true
 			err = fmt.Errorf("%s has another secret than this node: give all nodes the same secret file", peer)
 		case code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied:
@@ -117,7 +133,14 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 				poll.absent = append(poll.absent, id)
 			}
 		case status.ClusterId != "":
-			poll.cluster = true
+			poll.cluster = true // even if it is unlisted: the node that was meant may have data
+			if unlisted := n.checkListedCluster(address, status, unlistedMembers); unlisted != nil {
+				unlistedMembers = append(unlistedMembers, status)
+				n.dialed.Disconnect(address) // the name may resolve differently next time
+				poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherCluster)
+				err = unlisted
+				continue
+			}
 			poll.joined, err = n.prepareJoin(ctx, address)
 			if poll.joined || errors.Is(err, ErrMisfit) {
 				return poll, err
@@ -128,7 +151,7 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 				n.dialed.Disconnect(address) // the name may resolve differently next time
 				err = differs
 				if n.cfg.hasSecret() {
-					poll.absent = append(poll.absent, cmp.Or(id, address)+" (which has another list of hosts)")
+					poll.absent = append(poll.absent, peer+" "+checks.AbsentOtherList)
 					err = fmt.Errorf("the nodes differ in --hosts, which stands for --peers: %w", differs)
 				}
 			} else {
@@ -141,27 +164,6 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 
 // lacksCredential reports whether another node has not accepted this node's certificate.
 func lacksCredential(err error) bool { return subcode.Of(errorinfo.Of(err)) == subcode.TokenRequired }
-
-// peerAt returns the ID of the peer that has an API address, or "".
-func (n *Node) peerAt(address string) string {
-	if at := slices.IndexFunc(n.cfg.Peers, func(p Peer) bool { return p.APIAddress == address }); at >= 0 {
-		return n.cfg.Peers[at].ID
-	}
-	return ""
-}
-
-// checkBootstrapPeer checks that another peer was started with the same peer list. Each peer writes
-// the list as its own first log entry, so two lists would give two logs and two majorities.
-func (n *Node) checkBootstrapPeer(address string, theirs *apiv1.ClusterStatusResponse) error {
-	if id := n.peerAt(address); id != "" && id != theirs.NodeId {
-		return fmt.Errorf("--peers lists %s at %s, but that node is %s: give all nodes the same, correct list", id, address, theirs.NodeId)
-	}
-	if ours := n.bootstrapPeerList(); ours != "" && theirs.Founders != "" && theirs.Founders != ours {
-		return fmt.Errorf("node %s was started with --peers %s, and this one with --peers %s: give all nodes the same list",
-			theirs.NodeId, theirs.Founders, ours)
-	}
-	return nil
-}
 
 // prepareJoin has the leader of an existing cluster commit the removal of any former member with
 // this node's ID. The member list in a node's status is no proof of that, because a change in it

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -294,5 +296,83 @@ func TestBootstrap_ByAMajorityWarnsAboutTheAbsent(t *testing.T) {
 		if text := log.String(); !strings.Contains(text, "--wait-for-peers prevents this") || !strings.Contains(text, "absent=[n3]") {
 			t.Errorf("no warning in:\n%s", text)
 		}
+	})
+}
+
+// misdirect makes a node's calls to one API address reach another, as a stale DNS entry does.
+func (w *world) misdirect(from, to string) func(*Config) {
+	return func(c *Config) {
+		c.DialAPI = func(ctx context.Context, address string) (net.Conn, error) {
+			if address == from {
+				address = to
+			}
+			return w.dial(ctx, address)
+		}
+	}
+}
+
+func TestBootstrap_NeitherJoinsNorIgnoresAnUnlistedCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		w.start("b")
+		w.start("c")
+		w.leader("b", "c")
+		w.peers = []Peer{w.peer("a"), w.peer("x"), w.peer("z")} // short names recur in another domain
+		x := w.start("x", w.misdirect("z:2", "c:2"))
+		w.staysEmpty("x")
+		want := "z (which leads to an unlisted cluster)"
+		if got := x.Status().AbsentFounders; !slices.Contains(got, want) {
+			t.Errorf("waits for %q, want %q", got, want)
+		}
+	})
+}
+
+func TestBootstrap_JoinsAClusterThatTheListNames(t *testing.T) {
+	for name, listed := range map[string]Peer{
+		"renamed host":    {ID: "new", RaftAddress: "c:1", APIAddress: "c:2"},
+		"another address": {ID: "c", RaftAddress: "alias:1", APIAddress: "alias:2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				w.start("c")
+				w.leader("c")
+				w.peers = []Peer{listed, w.peer("x")}
+				w.start("x", w.misdirect("alias:2", "c:2"))
+				w.until("x is a voter", func() bool { return w.voters("c") == 2 })
+			})
+		})
+	}
+}
+
+func TestBootstrap_JoinsAClusterThatTwoOtherNamesLeadTo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "c", "d")
+		w.start("c")
+		w.start("d")
+		w.leader("c", "d")
+		w.peers = []Peer{w.peer("c.corp"), w.peer("d.corp"), w.peer("x")}
+		w.start("x", func(c *Config) {
+			c.DialAPI = func(ctx context.Context, address string) (net.Conn, error) {
+				return w.dial(ctx, strings.Replace(address, ".corp", "", 1))
+			}
+		})
+		w.until("x is a voter", func() bool { return w.voters("c") == 3 })
+	})
+}
+
+func TestBootstrap_RejoinsThroughAReplacedPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "x", "c", "d")
+		for _, id := range []string{"x", "c", "d"} {
+			w.start(id)
+		}
+		_, index := w.submit(w.leader("x", "c", "d"))
+		w.caughtUp(index, "x", "c", "d")
+		w.stop("x")
+		delete(w.nodes, "x")
+		w.peers = []Peer{w.peer("x"), w.peer("old")}
+		w.start("x", w.misdirect("old:2", "c:2"))
+		w.caughtUp(index, "x")
 	})
 }

@@ -5,7 +5,7 @@
 //
 // Open checks a Config and returns a Node. Node.Run in node.go lists everything that runs in it.
 //
-//	bootstrap.go          an empty node bootstraps a cluster or joins one
+//	bootstrap*.go         an empty node bootstraps a cluster or joins one
 //	raft.go               one hashicorp/raft instance, from start to shutdown
 //	election.go           fast detection of a failed leader
 //	leadership.go         one term of leadership: barrier, engine, transfer
@@ -44,6 +44,7 @@
 //	internal/delivery     outgoing webhooks
 //	internal/diskguard    detection of stalled and full disks
 //	internal/diskspace    backpressure when disks fill up, reclaiming space, and the ballast
+//	internal/drain        closing of API connections without failing a call
 //	internal/exit         a node's exit codes
 //	internal/history      30 days of throughput, failures and latency
 //	internal/httpapi      the plain HTTP API under /v1/

@@ -29,6 +29,13 @@ func StoredNodeID(dataDir string) string {
 	return id.Node
 }
 
+// HasHadPeers reports whether the node of a data directory has run in a cluster with others. That is
+// false for a directory that has just been restored.
+func HasHadPeers(dataDir string) bool {
+	id, _, _ := datadir.ReadIdentity(vfs.Default, dataDir)
+	return id.HadPeers
+}
+
 // currentIdentity returns the content of node.json.
 func (n *Node) currentIdentity() datadir.Identity {
 	n.identityMu.Lock()

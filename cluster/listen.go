@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/drain"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -219,6 +221,9 @@ func newHTTPClient(cfg Config, secure *transport.TLS) *http.Client {
 // listener stops the node.
 func (n *Node) serveAPI(ctx context.Context) error {
 	n.server.BaseContext = func(net.Listener) context.Context { return api.WhileServing(ctx) }
+	if n.cfg.hasSecret() {
+		defer n.startDrainer(ctx)()
+	}
 	failed := make(chan error, 1)
 	if n.secure == nil {
 		go func() { failed <- n.server.Serve(n.connections.Listen(n.api)) }()
@@ -240,6 +245,19 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	}
 	<-failed
 	return nil
+}
+
+// startDrainer makes clients verify this node again when it drops a secret.
+func (n *Node) startDrainer(ctx context.Context) (stop func()) {
+	policy := drain.Policy{Drain: n.secure.MayTrustDroppedSecret, Replace: n.secure.NeedsOlderSecret}
+	drainer := drain.Attach(n.server, policy)
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { drainer.Run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // serveSecure serves TLS clients, and answers plaintext clients with an error message.

@@ -225,6 +225,7 @@ func (n *Node) apiConfig() api.Config {
 		PagesPath:    dashboard.Path,
 		IgnoreTokens: n.cfg.IgnoreTokens,
 		Secrets:      n.secure.Secrets,
+		SecretFile:   n.secure.SecretFileState,
 		BrowserHosts: n.cfg.BrowserHosts,
 		NoAudit:      n.cfg.NoAudit,
 		People:       n.cfg.People,

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"net"
 
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -20,10 +21,22 @@ func (n *Node) openTLS() (err error) {
 		n.secure, err = transport.OpenTLS(n.cfg.Certificates, n.cfg.NodeID, n.logger)
 		return err
 	}
-	if n.secure, err = transport.OpenSecret(n.cfg.SecretFile, n.cfg.NodeID, n.logger); err != nil {
+	n.secure, err = transport.OpenSecret(n.cfg.SecretFile, n.cfg.NodeID, n.cfg.advertisedHosts(), n.logger)
+	if err != nil {
 		return exit.Mark(err, ErrConfig)
 	}
 	return nil
+}
+
+// advertisedHosts returns the hosts of the API addresses that were configured for others to dial.
+func (c *Config) advertisedHosts() (hosts []string) {
+	listed, _ := c.peer()
+	for _, address := range []string{listed.APIAddress, c.APIAdvertise} {
+		if host, _, err := net.SplitHostPort(address); err == nil {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // checkSecretFitsData keeps a member from losing or gaining the secret. A lost setting would open its

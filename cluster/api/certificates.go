@@ -69,7 +69,8 @@ func PlainRefused() http.Handler {
 	errors := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejectRequest(errors, w, r, authz.CodeUnauthenticated,
-			"this port requires TLS: use https://, and set --tls or FANFOLD_TLS to a certificate directory")
+			"this port requires TLS: use https://, and set --tls or FANFOLD_TLS to a certificate directory; "+
+				"an operator's command can take the cluster's --secret-file instead")
 	})
 }
 

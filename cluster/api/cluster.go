@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/internal/tokenprobe"
+	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -60,6 +61,7 @@ func (s *server) ClusterStatus(
 	st := s.host.Status()
 	res := briefStatus(&st)
 	res.Proxied = s.proxied(ctx)
+	response := connect.NewResponse(res)
 	switch {
 	case len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork: // the rest covers all namespaces
 	case req.Msg.GetWithInternalErrors():
@@ -73,8 +75,10 @@ func (s *server) ClusterStatus(
 		res.InternalErrors = convert.InternalErrors(stored)
 	case !req.Msg.GetBrief():
 		s.addStatusDetails(res, &st)
+		if state := s.cfg.SecretFile(); state != "" {
+			response.Header().Set(secret.FileHeader, state)
+		}
 	}
-	response := connect.NewResponse(res)
 	response.Header().Set(tokenprobe.ChecksHeader, "1")
 	return response, nil
 }

@@ -50,9 +50,11 @@ func (s *server) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 	defer stop()
 	a := s.newAwaitCall(eng)
 	defer a.waiter.Close()
-	return s.fail(duplex(ctx,
-		func(ctx context.Context) error { return a.receive(ctx, stream) },
-		func(ctx context.Context) error { return a.send(ctx, out) }))
+	return s.fail(untilDrained(ctx, func(ctx context.Context) error {
+		return duplex(ctx,
+			func(ctx context.Context) error { return a.receive(ctx, stream) },
+			func(ctx context.Context) error { return a.send(ctx, out) })
+	}))
 }
 
 // resultSender receives the results of awaited jobs.

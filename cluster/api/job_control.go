@@ -47,7 +47,13 @@ func (s *server) CancelJob(
 			if err != nil {
 				return nil, err
 			}
-			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason()}
+			if q.GetNoCompensation() { // whoever may only submit must not skip a refund
+				asOperator := &apiv1.RetryJobRequest{Id: q.GetId(), Namespace: q.GetNamespace()}
+				if err := s.authorize(ctx, asOperator); err != nil {
+					return nil, err
+				}
+			}
+			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason(), NoCompensation: q.GetNoCompensation()}
 			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
 			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
 		})
@@ -215,8 +221,17 @@ func (s *server) ChangeInput(
 			if err != nil {
 				return nil, err
 			}
+			note := s.noteOfChange(id, q.GetStep())
 			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
 			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
-			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
+			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index, Note: note}, err
 		})
+}
+
+// noteOfChange returns the warning for a new input, or "". The change itself reports a damaged job.
+func (s *server) noteOfChange(id fsm.JobID, step string) string {
+	v := s.host.Machine().View()
+	defer v.Close()
+	note, _ := v.ChangeWarning(id, step)
+	return note
 }

@@ -154,7 +154,7 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 	if err != nil {
 		return nil, err
 	}
-	if q.GetRetryInput() != nil {
+	if isRepair(q) {
 		return previewRetryWithInput(v, id, q)
 	}
 	plan, partial, err := v.RetryPlanFrom(id, q.GetRetryFrom())
@@ -162,10 +162,14 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 		return nil, err
 	}
 	effects, err := v.RetryEffects(id, q.GetRetryFrom())
-	return &apiv1.PreviewRerunResponse{
+	res := &apiv1.PreviewRerunResponse{
 		Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index(),
 		Warnings: effects.Warnings, Signals: effects.Signals, UnsafeRewind: effects.UnsafeRewind,
-	}, err
+	}
+	if err == nil && q.GetRetryFrom() == "" {
+		res.Repair, err = repairHint(v, id)
+	}
+	return res, err
 }
 
 func (s *server) previewFork(

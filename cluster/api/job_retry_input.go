@@ -34,7 +34,7 @@ func (s *server) retryJobWithInput(
 	if err != nil {
 		return nil, err
 	}
-	input, err := retryInput(q.GetInput())
+	repair, err := parseRepair(q.GetInput(), q.GetStep(), q.GetNoEffect())
 	if err != nil {
 		return nil, err
 	}
@@ -42,46 +42,84 @@ func (s *server) retryJobWithInput(
 	if err := s.requireVersion(fsm.VersionRetryInput, "a retry with an input"+needsUpgrade); err != nil {
 		return nil, err
 	}
-	note := s.noteOfRetryWithInput(id, q.GetInput())
-	c := &fsmpb.RetryJob{Job: id[:], Input: input}
+	note := s.noteOfRepair(id, repair)
+	c := &fsmpb.RetryJob{Job: id[:], Input: repair.Input, Step: repair.Step, NoEffect: repair.NoEffect}
 	a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
-	return &apiv1.RetryJobResponse{State: a.State.String(), Index: index, Note: note}, err
-}
-
-// retryInput validates the input of a retry. Elsewhere an absent input means null, but here that
-// would let a forgotten field erase the job's input.
-func retryInput(input *apiv1.Value) ([]byte, error) {
-	if len(input.GetInline()) == 0 && input.GetBlob() == nil {
-		return nil, convert.Invalid("the retry has no input: send a JSON document, or make a plain retry")
+	res := &apiv1.RetryJobResponse{State: a.State.String(), Index: index, Note: note}
+	if a.Job != id {
+		res.Resumed = a.Job.String()
 	}
-	return inlineInput("a retry", input)
+	return res, err
 }
 
-// noteOfRetryWithInput returns the warnings of the dry run. The retry itself reports a rejection.
-func (s *server) noteOfRetryWithInput(id fsm.JobID, input *apiv1.Value) string {
+// maxStepNames limits the names in a repair together, so that its log entry stays small.
+const maxStepNames = 64 << 10
+
+// parseRepair validates what a retry is to correct. Elsewhere an absent input means null, but here
+// that would let a forgotten field erase the job's input.
+func parseRepair(input *apiv1.Value, step string, noEffect []string) (repair fsm.Repair, err error) {
+	repair = fsm.Repair{Step: step, NoEffect: noEffect}
+	switch absent := len(input.GetInline()) == 0 && input.GetBlob() == nil; {
+	case len(step)+len(strings.Join(noEffect, " ")) > maxStepNames:
+		return repair, convert.TooLarge("the steps that a retry names are limited to %d bytes", maxStepNames)
+	case absent && input == nil && step == "" && len(noEffect) > 0:
+		return repair, nil
+	case absent:
+		return repair, convert.Invalid("the retry has no input: send a JSON document, or make a plain retry")
+	}
+	repair.Input, err = inlineInput("a retry", input)
+	return repair, err
+}
+
+// noteOfRepair returns the warnings of the dry run. The retry itself reports a rejection.
+func (s *server) noteOfRepair(id fsm.JobID, repair fsm.Repair) string {
 	v := s.host.Machine().View()
 	defer v.Close()
-	preview, _ := previewRetryWithInput(v, id, &apiv1.PreviewRerunRequest{RetryInput: input})
-	return strings.Join(preview.GetWarnings(), "; ")
+	preview, _ := previewRepair(v, id, repair)
+	return convert.ValidUTF8(strings.Join(preview.GetWarnings(), "; "))
+}
+
+func isRepair(q *apiv1.PreviewRerunRequest) bool {
+	return q.GetRetryInput() != nil || q.GetRetryStep() != "" || len(q.GetRetryNoEffect()) > 0
 }
 
 func previewRetryWithInput(
 	v *fsm.View, id fsm.JobID, q *apiv1.PreviewRerunRequest,
 ) (*apiv1.PreviewRerunResponse, error) {
 	if q.GetRetryFrom() != "" {
-		return nil, convert.Invalid("a rewind keeps a journal that was made from the old input: fork the job instead")
+		return nil, convert.Invalid("a retry with an input finds the failed entry by itself: name no entry")
 	}
-	input, err := retryInput(q.GetRetryInput())
+	repair, err := parseRepair(q.GetRetryInput(), q.GetRetryStep(), q.GetRetryNoEffect())
 	if err != nil {
 		return nil, err
 	}
-	plan, partial, warnings, err := v.RetryPlanWithInput(id, input)
+	return previewRepair(v, id, repair)
+}
+
+func previewRepair(v *fsm.View, id fsm.JobID, repair fsm.Repair) (*apiv1.PreviewRerunResponse, error) {
+	plan, partial, warnings, err := v.RepairPlan(id, repair)
 	if err != nil {
 		return nil, err
 	}
-	effects, err := v.RetryEffects(id, "")
-	return &apiv1.PreviewRerunResponse{
-		Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index(),
-		Warnings: slices.Concat(effects.Warnings, warnings), Signals: effects.Signals,
-	}, err
+	effects, err := v.RepairEffects(id, repair)
+	res := &apiv1.PreviewRerunResponse{
+		Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index(), Signals: effects.Signals,
+	}
+	for _, warning := range slices.Concat(effects.Warnings, warnings) {
+		res.Warnings = append(res.Warnings, convert.ValidUTF8(warning))
+	}
+	return res, err
+}
+
+// repairHint returns the hint for the dry run of a plain retry, or nil.
+func repairHint(v *fsm.View, id fsm.JobID) (*apiv1.RepairHint, error) {
+	hint, err := v.RepairHint(id)
+	if hint == nil {
+		return nil, err
+	}
+	res := &apiv1.RepairHint{Job: hint.Job.String(), Step: hint.Step, Input: hint.Input}
+	for _, e := range hint.Unknown {
+		res.Unknown = append(res.Unknown, &apiv1.UnknownOutcome{Step: e.Answer(), Key: e.Key, Reason: e.Why})
+	}
+	return res, nil
 }

@@ -36,7 +36,7 @@ func (s *server) WatchJob(
 	}
 	out, stop := withKeepAlives(ctx, stream)
 	defer stop()
-	return s.fail(s.watchJob(ctx, req.Msg, out))
+	return s.fail(untilDrained(ctx, func(ctx context.Context) error { return s.watchJob(ctx, req.Msg, out) }))
 }
 
 func (s *server) watchJob(ctx context.Context, q *apiv1.WatchJobRequest, stream sender[apiv1.WatchJobResponse]) error {

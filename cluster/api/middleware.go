@@ -147,14 +147,18 @@ func connectionOf(ctx context.Context) *connection {
 // streams.
 func (s *server) withConnection(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx := r.Context()
 		if isServerStream(r.URL.Path) {
+			var release func()
+			ctx, release = stopServingWhenDrained(ctx)
+			defer release()
 			w.Header().Set("X-Accel-Buffering", "no") // nginx would hold back small messages
 			if r.Header.Get(wire.KeepAliveHeader) != "" {
 				w.Header().Set(wire.KeepAliveHeader, "1")
 			}
 		}
 		c := &connection{r: r, stopRead: func() { _ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) }}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), connectionKey{}, c)))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, connectionKey{}, c)))
 	})
 }
 

@@ -108,6 +108,9 @@ func parseReports(
 				f.Step.TookMs, f.Step.Retry, f.Step.Request = 0, nil, nil
 			}
 		}
+		if f := c.GetFailTask(); f != nil && version < fsm.VersionUnreachable {
+			f.UnreachableMs = 0
+		}
 		if done := c.GetCompleteTask(); len(done.GetReplies()) > 0 && version < fsm.VersionRequests {
 			done.Replies = nil
 		}

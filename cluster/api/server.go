@@ -91,6 +91,8 @@ type Config struct {
 	// Secrets returns the IDs of the cluster secrets that the node trusts. If it has any, it admits only
 	// callers with a token or a valid certificate, even if the cluster has no tokens. Default: "".
 	Secrets func() string
+	// SecretFile returns the value of secret.FileHeader. Default: "".
+	SecretFile func() string
 	// OwnerSecret is cluster.Config.OwnerSecret.
 	OwnerSecret string
 	// TokensNoted reports whether the cluster is known to have tokens, even if this node's state lacks
@@ -158,6 +160,9 @@ func New(h Host, cfg Config) http.Handler {
 	}
 	if cfg.Secrets == nil {
 		cfg.Secrets = func() string { return "" }
+	}
+	if cfg.SecretFile == nil {
+		cfg.SecretFile = func() string { return "" }
 	}
 	if cfg.TokensNoted == nil {
 		cfg.TokensNoted = func() bool { return false }
@@ -247,6 +252,7 @@ func (s *server) authenticator() *authz.Authenticator {
 		Stream:       func(r *http.Request) bool { return isStream(r.URL.Path) || s.isLivePage(r) },
 		RuleOf:       func(r *http.Request) authz.Rule { return ruleOf(r, pages) },
 		Certificate:  func(r *http.Request) string { return callerOf(r).Name },
+		WhyRejected:  func(r *http.Request) string { return callerOf(r).Wrong },
 		IsNode:       isNodeCall,
 		IsRemoved:    s.isRemoved,
 		Reject: func(w http.ResponseWriter, r *http.Request, why *fsm.Refusal) {

@@ -52,6 +52,9 @@ func (s *server) SendSignal(
 			if !a.Job.IsZero() {
 				res.Id = a.Job.String()
 			}
+			if err == nil {
+				err = s.disturbSignaled(ctx, q, res)
+			}
 			return res, err
 		})
 }

@@ -34,7 +34,7 @@ var _ = declare("Work", policy{roles: authz.Work, scope: authz.Namespace, queues
 // Work serves a worker's stream. One goroutine receives, and passes each message of reports to the
 // engine in one call. Another sends everything in the outbox, usually as one message.
 func (s *server) Work(ctx context.Context, stream *workStream) error {
-	return s.fail(s.work(ctx, stream))
+	return s.fail(untilDrained(ctx, func(ctx context.Context) error { return s.work(ctx, stream) }))
 }
 
 func (s *server) work(ctx context.Context, stream *workStream) error {
@@ -57,7 +57,7 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 		return err
 	}
 	transfer := transferOf(ctx)
-	defer w.detach(transfer)
+	defer w.detach(ctx, transfer)
 	if transfer != nil { // the heartbeats behind a message that waits for memory are not read
 		transfer.OnWait = func() func() { return eng.Hold(w.out.Session()) }
 	}
@@ -85,9 +85,10 @@ func (w *workerConn) watchSends(send func(*apiv1.WorkResponse) error) func(*apiv
 	}
 }
 
-// detach ends a Work stream. A worker that has stopped reading may only be busy.
-func (w *workerConn) detach(transfer *capacity.Transfer) {
-	if w.stalled || (transfer != nil && transfer.Aborted()) {
+// detach ends a Work stream. A worker that has stopped reading may only be busy, and one whose
+// connection is drained needs time for a handshake, together with all others.
+func (w *workerConn) detach(ctx context.Context, transfer *capacity.Transfer) {
+	if w.stalled || isDraining(ctx) || (transfer != nil && transfer.Aborted()) {
 		w.out.Abandon()
 	} else {
 		w.out.Detach()
@@ -148,6 +149,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 		return nil, nil, err
 	}
 	s.signalTypes.Note(eng, welcome.Key, hello)
+	s.noteHello(welcome.Session, hello)
 	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
 	if announcement != nil && (!announces || (welcome.Resumed && !s.host.Machine().SessionAnnounced(welcome.Session))) {
 		w.unannounced = announcement

@@ -24,6 +24,20 @@ type Faults interface {
 	Submitted(ctx context.Context, m *fsm.Machine, req *apiv1.SubmitJobsRequest, res *apiv1.SubmitJobsResponse) error
 }
 
+// moreFaults is what a [Faults] may also implement. Released programs implement Faults without it.
+type moreFaults interface {
+	// Greeted sees the Hello of each stream and poll.
+	Greeted(session uint64, hello *apiv1.Hello)
+	// Signaled is like Submitted, for a committed signal.
+	Signaled(ctx context.Context, m *fsm.Machine, req *apiv1.SendSignalRequest, res *apiv1.SendSignalResponse) error
+}
+
+func (s *server) noteHello(session uint64, hello *apiv1.Hello) {
+	if faults, ok := s.cfg.Faults.(moreFaults); ok {
+		faults.Greeted(session, hello)
+	}
+}
+
 func (w *workerConn) disturbIncoming(cmds []*fsmpb.Command, fences []fsm.Fence) {
 	if w.s.cfg.DropLease != nil {
 		w.dropLeases(cmds, fences)
@@ -40,14 +54,28 @@ func (w *workerConn) disturbOutgoing(ctx context.Context, o *engine.Outgoing) er
 	return w.s.cfg.Faults.Outgoing(ctx, w.s.host.Machine(), w.out, o)
 }
 
-// disturbSubmitted does not let a withheld response hold up the node's shutdown.
 func (s *server) disturbSubmitted(ctx context.Context, q *apiv1.SubmitJobsRequest, r *apiv1.SubmitJobsResponse) error {
+	return whileServing(ctx, func(ctx context.Context) error {
+		return s.cfg.Faults.Submitted(ctx, s.host.Machine(), q, r)
+	})
+}
+
+func (s *server) disturbSignaled(ctx context.Context, q *apiv1.SendSignalRequest, r *apiv1.SendSignalResponse) error {
+	faults, ok := s.cfg.Faults.(moreFaults)
+	if !ok {
+		return nil
+	}
+	return whileServing(ctx, func(ctx context.Context) error { return faults.Signaled(ctx, s.host.Machine(), q, r) })
+}
+
+// whileServing does not let a withheld response hold up the node's shutdown.
+func whileServing(ctx context.Context, withhold func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if serving, ok := ctx.Value(servingKey{}).(context.Context); ok {
 		defer context.AfterFunc(serving, cancel)()
 	}
-	return s.cfg.Faults.Submitted(ctx, s.host.Machine(), q, r)
+	return withhold(ctx)
 }
 
 func (s *server) withoutStalled(fences []*apiv1.Fence) []*apiv1.Fence {

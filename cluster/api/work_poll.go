@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/drain"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -117,6 +118,8 @@ func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[f
 		case <-timer.C:
 			return all, nil
 		case <-nodeStopping(ctx):
+			return all, nil
+		case <-drain.Started(ctx).Done():
 			return all, nil
 		case <-ctx.Done():
 			return all, context.Cause(ctx)

@@ -72,6 +72,11 @@ func digestOfText(text string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
+// isEdited reports whether a form has a box whose text was changed.
+func isEdited(form url.Values) bool {
+	return form.Has("original") && digestOfText(form.Get("input")) != form.Get("original")
+}
+
 // editedInput returns the input that was typed into a form, or nil if the form has no box or the
 // box was not edited.
 func editedInput(form url.Values) (*apiv1.Value, error) {

@@ -34,10 +34,14 @@ func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 	if err != nil {
 		return "", err
 	}
-	if input != nil {
-		_, err = call(ctx, api.RetryJobWithInput, &apiv1.RetryJobWithInputRequest{
-			Id: form.Get("name"), Namespace: form.Get("namespace"), Input: input,
-		})
+	if input != nil || form.Has("no_effect") {
+		q := &apiv1.RetryJobWithInputRequest{
+			Id: form.Get("name"), Namespace: form.Get("namespace"), Input: input, NoEffect: form["no_effect"],
+		}
+		if input != nil {
+			q.Step = form.Get("step")
+		}
+		_, err = call(ctx, api.RetryJobWithInput, q)
 		return "", err
 	}
 	_, err = call(ctx, api.RetryJob, &apiv1.RetryJobRequest{

@@ -35,6 +35,8 @@ type rerunView struct {
 	Tried   bool   // the user has pressed the button that acts
 	Notice  string // why a press of the button has only shown the page again
 
+	repairForm // for a retry
+
 	// The other fields are for a fork.
 	Steps    []string // to choose From
 	NewID    string   // so that a form that is sent twice starts one job
@@ -70,12 +72,21 @@ func (d *dashboard) retryPage(ctx context.Context, q, form url.Values, state *pa
 	if v.From != "" || state.cluster.GetClusterVersion() < fsm.VersionRetryInput {
 		v.Input = inputBox{}
 	}
-	return v, d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
-		return &apiv1.PreviewRerunRequest{RetryFrom: v.From, RetryInput: input}
+	if v.From == "" {
+		d.offerRepair(ctx, v, form)
+	}
+	err = d.previewRerun(ctx, v, form, func(input *apiv1.Value) *apiv1.PreviewRerunRequest {
+		q := &apiv1.PreviewRerunRequest{RetryFrom: v.From, RetryInput: input, RetryNoEffect: form["no_effect"]}
+		if input != nil {
+			q.RetryStep = form.Get("step")
+		}
+		return q
 	})
+	v.dropCommands()
+	return v, err
 }
 
-// forkPage previews a fork. form is nil, or was sent by this page or that of a retry.
+// forkPage previews a fork. form is nil, or was sent by this page.
 func (d *dashboard) forkPage(ctx context.Context, q, form url.Values, state *pageState) (*rerunView, error) {
 	v, err := d.newRerunView(ctx, q, form)
 	if err != nil {
@@ -137,7 +148,7 @@ func (d *dashboard) newRerunView(ctx context.Context, q, form url.Values) (*reru
 		return nil, err
 	}
 	v := &rerunView{Job: j, From: q.Get("from")}
-	if form.Has("original") && digestOfText(form.Get("input")) != form.Get("original") {
+	if isEdited(form) {
 		v.Input = inputBox{Text: form.Get("input"), Original: form.Get("original")}
 	} else {
 		v.Input = d.readInputBox(ctx, j)
@@ -222,7 +233,7 @@ func (d *dashboard) confirmRerun(ctx context.Context, v *rerunView, form url.Val
 	}
 	to, err := actions[form.Get("do")](ctx, d.api, form)
 	if err != nil {
-		v.Refusal = errorText(err)
+		v.Refusal = withoutCommands(errorText(err))
 		return ""
 	}
 	return cmp.Or(to, jobPage(v.Job.GetId()))

@@ -29,6 +29,9 @@ const (
 	backdated = 24 * time.Hour
 )
 
+// caNotBefore is when every CA becomes valid.
+var caNotBefore = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+
 // authority is the CA of one secret.
 type authority struct {
 	key  *ecdsa.PrivateKey
@@ -63,7 +66,7 @@ func (s secret) authority() (authority, error) {
 		Subject:      pkix.Name{CommonName: caName, Organization: []string{"Fanfold"}},
 		// While a secret is being changed, this is what tells its CA from the other.
 		SubjectKeyId:          sum[:20],
-		NotBefore:             time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC),
+		NotBefore:             caNotBefore,
 		NotAfter:              time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC),
 		IsCA:                  true,
 		BasicConstraintsValid: true,

@@ -3,12 +3,15 @@ package secret
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,8 +31,7 @@ const maxNames = 64
 // hostPattern matches host names and IP addresses, but no wildcard.
 var hostPattern = regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,253}$`)
 
-// ErrOther reports a peer whose certificate comes from none of the secrets in the local file.
-var ErrOther = errors.New("it has another secret")
+func isInvalidHost(host string) bool { return !hostPattern.MatchString(host) }
 
 // Holder is the TLS identity of a process that has a secret file. It issues its own certificate,
 // renews it, and follows changes to the file. It is the counterpart of certs.Folder, and is safe for
@@ -37,19 +39,21 @@ var ErrOther = errors.New("it has another secret")
 type Holder struct {
 	path string
 	who  certs.Identity
+	// advertised has the hosts of a node that a client may dial without naming them.
+	advertised []string
 
 	mu       sync.Mutex                  // guards what follows
 	file     *File                       // the last valid content
 	set      *certs.Set                  // issued from file
-	named    map[string]*tls.Certificate // also issued from file, by host name or IP address
+	named    map[string]*tls.Certificate // also issued from file, by their hosts
 	reported *certs.Set                  // set at the previous Look
 	lastRead time.Time
 	loadErr  error // why the file on disk is not in use
 }
 
-// OpenNode returns the identity of the node id.
-func OpenNode(path, id string) (*Holder, error) {
-	return open(&Holder{path: path, who: certs.Identity{Role: certs.Node, Name: id}})
+// OpenNode returns the identity of the node id, which is known under the advertised hosts.
+func OpenNode(path, id string, advertised ...string) (*Holder, error) {
+	return open(&Holder{path: path, who: certs.Identity{Role: certs.Node, Name: id}, advertised: advertised})
 }
 
 // OpenOperator returns the identity of a command, which nodes treat as an admin.
@@ -98,6 +102,19 @@ func (h *Holder) File() *File {
 	return h.file
 }
 
+// FileState returns FileUnusable, FileCopied, or "" if a restart would find a valid file.
+func (h *Holder) FileState() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case h.loadErr != nil:
+		return FileUnusable
+	case filepath.Dir(h.path) == os.Getenv("CREDENTIALS_DIRECTORY"):
+		return FileCopied
+	}
+	return ""
+}
+
 // Current returns the certificate and the trusted CAs.
 func (h *Holder) Current() *certs.Set {
 	h.mu.Lock()
@@ -132,30 +149,33 @@ func (h *Holder) ServerConfig(protocols ...string) *tls.Config {
 }
 
 // certificateFor returns a certificate for the name that a client asks for. A client that dials an
-// IP address sends none, and gets one for the address that it has reached.
+// IP address sends none. It gets one for the address that it has reached, and for the advertised
+// hosts, because behind NAT it has dialed one of those.
 //
 // So applications may use any name that leads to a node, such as that of a load balancer. Nothing is
 // lost by that, because the CA signs only for this cluster.
 func (h *Holder) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	host := hello.ServerName
-	if host == "" {
+	hosts := []string{hello.ServerName}
+	if hello.ServerName == "" {
 		local, _ := netip.ParseAddrPort(hello.Conn.LocalAddr().String()) // invalid without TCP
-		host = local.Addr().WithZone("").String()
+		hosts = append([]string{local.Addr().WithZone("").String()}, h.advertised...)
 	}
+	hosts = slices.Compact(slices.DeleteFunc(hosts, isInvalidHost))
 	unnamed := h.Current().Cert
-	if !hostPattern.MatchString(host) {
+	if len(hosts) == 0 {
 		return unnamed, nil
 	}
+	key := strings.Join(hosts, ",")
 	h.mu.Lock()
 	file := h.file
 	named := h.named // reload replaces the map, which drops what is issued from an outdated file
-	cert := named[host]
+	cert := named[key]
 	h.mu.Unlock()
 	if cert != nil {
 		return cert, nil
 	}
 	// Without the lock, so that callers who ask for many names do not hold up the other nodes.
-	set, err := file.issue(h.who, []string{host})
+	set, err := file.issue(h.who, hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +184,7 @@ func (h *Holder) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	if len(named) >= maxNames {
 		clear(named)
 	}
-	named[host] = set.Cert
+	named[key] = set.Cert
 	return set.Cert, nil
 }
 
@@ -199,25 +219,4 @@ func (h *Holder) DialedNode(ctx context.Context, conn net.Conn, id string, proto
 		return nil, errors.New("it does not speak TLS: start that node with --secret-file")
 	}
 	return nil, err
-}
-
-// verifyNode is certs.Set.VerifyNode, with an error that names the secret rather than ca.crt.
-// crypto/tls has checked that the chain is not empty.
-func verifyNode(set *certs.Set, chain []*x509.Certificate, id string) error {
-	err := set.VerifyNode(chain, id)
-	if err == nil {
-		return nil
-	}
-	if chain[0].Issuer.CommonName != caName {
-		return errors.New("its certificate does not come from a secret: start that node with --secret-file")
-	}
-	options := x509.VerifyOptions{Roots: set.Roots, Intermediates: x509.NewCertPool()}
-	for _, cross := range chain[1:] {
-		options.Intermediates.AddCert(cross)
-	}
-	_, cause := chain[0].Verify(options)
-	if _, unknown := errors.AsType[x509.UnknownAuthorityError](cause); unknown {
-		return ErrOther
-	}
-	return err
 }

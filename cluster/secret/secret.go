@@ -34,6 +34,15 @@ const (
 // [File.String]. Revoking the last token does not open such a node.
 const ClosedHeader = "Fanfold-Closed"
 
+// FileHeader is set in a node's full status, to the value of [Holder.FileState] unless that is "".
+const FileHeader = "Fanfold-Secret-File"
+
+// The states of a running node's secret file that do not promise a restart.
+const (
+	FileUnusable = "unusable" // missing, unreadable or damaged
+	FileCopied   = "copy"     // the node sees only systemd's copy, which outlives the original
+)
+
 // secret is 256 random bits.
 type secret [secretBytes]byte
 
@@ -127,7 +136,7 @@ func parse(content string) (all []secret, err error) {
 	}
 	switch {
 	case len(all) == 0:
-		return nil, errors.New("has no secret: copy the cluster's, or generate one with `fanfold secret create`")
+		return nil, errors.New("has no secret: copy the cluster's; only a new cluster needs `fanfold secret create`")
 	case len(all) > maxSecrets:
 		return nil, fmt.Errorf("has %d secrets, and the maximum is %d", len(all), maxSecrets)
 	}
@@ -136,6 +145,12 @@ func parse(content string) (all []secret, err error) {
 
 // Equal reports whether two files have the same secrets in the same order.
 func (f *File) Equal(other *File) bool { return slices.Equal(f.secrets, other.secrets) }
+
+// Includes reports whether f has every secret of other.
+func (f *File) Includes(other *File) bool {
+	lacks := func(s secret) bool { return !slices.Contains(f.secrets, s) }
+	return !slices.ContainsFunc(other.secrets, lacks)
+}
 
 // String returns the IDs of the secrets, in order and separated by commas.
 func (f *File) String() string {

@@ -217,3 +217,18 @@ func TestHolder_FollowsTheStepsOfAChange(t *testing.T) {
 		}
 	})
 }
+
+func TestVerify_BlamesTheClockOnlyForItsOwnSecret(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours := []*x509.Certificate{openNode(t, "b", known).Current().Cert.Leaf}
+		theirs := []*x509.Certificate{openNode(t, "b", other).Current().Cert.Leaf}
+		time.Sleep(2 * lifetime)
+		a := openNode(t, "a", known)
+		if err := a.Verify(ours); !BlamesClock(err) {
+			t.Errorf("an expired certificate of the same secret: got %v, want a wrong clock", err)
+		}
+		if err := a.Verify(theirs); !errors.Is(err, ErrOther) {
+			t.Errorf("an expired certificate of another secret: got %v, want %v", err, ErrOther)
+		}
+	})
+}

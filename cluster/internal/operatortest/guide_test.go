@@ -68,7 +68,10 @@ type application struct {
 	stop     func()       // ends the submissions
 }
 
+// createToken follows the guide's step 5, which starts with the context. Repeating that is harmless.
 func (g *guideSite) createToken(name string) string {
+	g.must(g.office.command(g.quote("operations.md", "fanfold context set")))
+	g.must(g.office.command(g.quote("operations.md", "fanfold context use")))
 	out, err := g.office.command(g.quote("operations.md", "fanfold token create "+name)).Output()
 	g.check(err)
 	return strings.TrimSpace(string(out))

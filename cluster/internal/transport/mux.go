@@ -78,7 +78,7 @@ func (m *Mux) route(conn net.Conn) {
 	if first[0] == 22 {
 		secured, err := m.secure.accept(ctx, peeked)
 		if err != nil {
-			m.secure.logger.Debug("API connection closed during the TLS handshake", "from", conn.RemoteAddr(), "error", err)
+			m.secure.logFailedHandshake(conn.RemoteAddr(), err)
 			_ = conn.Close()
 			return
 		}

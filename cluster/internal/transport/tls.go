@@ -18,7 +18,10 @@ import (
 // peer's certificate has expired, lost its CA, or been revoked.
 type TLS struct {
 	source source
+	holder *secret.Holder // the source, if that is a secret
 	logger *slog.Logger
+
+	namedClients namedClients
 
 	mu        sync.Mutex // guards what follows
 	open      map[*peerConn]bool
@@ -39,7 +42,8 @@ type peerConn struct {
 	owner *TLS
 	chain []*x509.Certificate // the peer's certificates
 
-	checkedWith *certs.Set // in use when the handshake began, or at the last check
+	checkedWith *certs.Set   // in use when the handshake began, or at the last check
+	secrets     *secret.File // in use when the handshake began; nil without a secret
 
 	isRaft  bool // accepted on the Raft port
 	listed  bool // its node has been seen among the members
@@ -71,38 +75,6 @@ func OpenTLS(dir, nodeID string, logger *slog.Logger) (*TLS, error) {
 	return &TLS{source: folder, logger: logger, open: map[*peerConn]bool{}}, nil
 }
 
-// OpenSecret issues a node's certificates from the secret in a file.
-func OpenSecret(path, nodeID string, logger *slog.Logger) (*TLS, error) {
-	holder, err := secret.OpenNode(path, nodeID)
-	if err != nil {
-		return nil, fmt.Errorf("cluster: %w", err)
-	}
-	if holder.File().Exposed {
-		logger.Warn("every user of this machine can read the cluster's secret: run `chmod 600` on it", "file", path)
-	}
-	s := &TLS{source: holder, logger: logger, open: map[*peerConn]bool{}}
-	s.logSecrets()
-	return s, nil
-}
-
-// Secrets returns the IDs of the secrets that the node trusts, or "" if it has none or s is nil.
-func (s *TLS) Secrets() string {
-	if s == nil {
-		return ""
-	}
-	if holder, ok := s.source.(*secret.Holder); ok {
-		return holder.File().String()
-	}
-	return ""
-}
-
-// logSecrets shows an operator which step of changing the secret has reached this node.
-func (s *TLS) logSecrets() {
-	if ids := s.Secrets(); ids != "" {
-		s.logger.Info("secret file loaded", "secrets", ids)
-	}
-}
-
 // remindOfExpiry warns about a certificate that the operator has to renew, and reports whether it has.
 func (s *TLS) remindOfExpiry() bool {
 	folder, manual := s.source.(*certs.Folder)
@@ -123,7 +95,11 @@ func (s *TLS) Expires() time.Time {
 }
 
 func (s *TLS) newPeerConn(conn net.Conn) *peerConn {
-	return &peerConn{Conn: conn, owner: s, checkedWith: s.source.Current()}
+	raw := &peerConn{Conn: conn, owner: s, checkedWith: s.source.Current()}
+	if s.holder != nil {
+		raw.secrets = s.holder.File()
+	}
+	return raw
 }
 
 // track registers a connection after its handshake.
@@ -183,7 +159,7 @@ func (s *TLS) Identify(chain []*x509.Certificate) (certs.Identity, error) {
 	if len(chain) == 0 {
 		return certs.Identity{}, nil
 	}
-	if err := s.source.Current().Verify(chain, nil); err != nil {
+	if err := s.verify(chain); err != nil {
 		return certs.Identity{}, err
 	}
 	who := certs.Of(chain[0])
@@ -192,6 +168,13 @@ func (s *TLS) Identify(chain []*x509.Certificate) (certs.Identity, error) {
 			certs.Identity{Role: certs.Client, Name: "NAME"}.URL())
 	}
 	return who, nil
+}
+
+func (s *TLS) verify(chain []*x509.Certificate) error {
+	if s.holder != nil {
+		return s.holder.Verify(chain)
+	}
+	return s.source.Current().Verify(chain, nil)
 }
 
 // DialNode performs the client side of a handshake with the node id, or with any node if id is "".

@@ -37,6 +37,8 @@ type Authenticator struct {
 	RuleOf func(*http.Request) Rule
 	// Certificate returns the name in a request's client certificate, or "".
 	Certificate func(*http.Request) string
+	// WhyRejected returns what is wrong with a request's client certificate, or "".
+	WhyRejected func(*http.Request) string
 	// IsNode reports whether a request comes from another node of the cluster.
 	IsNode func(r *http.Request, hasNodeSecret bool) bool
 	// IsRemoved reports whether a node was removed from the cluster.

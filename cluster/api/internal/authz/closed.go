@@ -1,8 +1,6 @@
 package authz
 
 import (
-	"net/http"
-
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -22,9 +20,8 @@ func (s *Authenticator) authenticateClosed(q request) admission {
 		return s.withoutToken(q, exempt)
 	case s.People != nil && s.isPage(q.Request):
 		return s.bySingleSignOn(q, set)
-	case q.secret == "" && hasCertificate(q.Request) && !s.isPage(q.Request):
-		return s.rejectCredentials(q, subcode.TokenRequired,
-			"client certificate rejected: the caller has another secret than this node, or a wrong clock")
+	case q.secret == "" && s.WhyRejected(q.Request) != "" && !s.isPage(q.Request):
+		return s.rejectCredentials(q, subcode.TokenRequired, "client certificate rejected: "+s.WhyRejected(q.Request))
 	}
 	return s.byToken(q, set, s.identityOf(q.Request), "")
 }
@@ -51,5 +48,3 @@ func (s *Authenticator) fromClosedNode(q request, set *fsm.Tokens) admission {
 	}
 	return s.asIdentity(q, who, set)
 }
-
-func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }

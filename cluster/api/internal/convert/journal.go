@@ -156,7 +156,8 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 	out := &apiv1.JournalEntry{
 		Number: e.Number, Kind: e.Kind.String(), Name: e.Name, Occurrence: e.Occurrence, State: "WAITING",
-		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added, Copied: e.Copied,
+		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added,
+		Copied: e.Copied || e.Kept, Kept: e.Kept, Skippable: e.Skippable,
 	}
 	switch out.Kind {
 	case "call":
