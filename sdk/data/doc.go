@@ -1,30 +1,26 @@
 // Package data runs typed map-reduce jobs over files. Workers read the input, shuffle and merge.
 // The cluster stores only the plan and the locations, sizes and checksums of files.
 //
-//	var Words = data.MapReduce("words",
+//	var Words = data.ReduceByKey("words",
 //		func(_ context.Context, line string, emit func(string, int)) error {
 //			for w := range strings.FieldsSeq(line) {
 //				emit(w, 1)
 //			}
 //			return nil
 //		},
-//		func(_ context.Context, word string, counts iter.Seq[int]) (n int, _ error) {
-//			for c := range counts {
-//				n += c
-//			}
-//			return n, nil
-//		}).Combine(func(a, b int) int { return a + b })
+//		func(a, b int) int { return a + b })
 //
 //	job, err := Words.Submit(ctx, client, data.Lines("books/**/*.txt"))
 //	counts, err := job.Await(ctx)
 //	for row, err := range counts.All(ctx) { ... } // in key order
 //
-// A MapReduce is an ordinary workflow, so retries, recovery from lost workers, queues, progress and
+// Such a job is an ordinary workflow, so retries, recovery from lost workers, queues, progress and
 // cancellation work as for any job. Intermediate files are kept in a store that all workers must be
 // able to reach; see [Address].
 //
 // # Jobs
 //
+//   - Sums and other aggregates, and top-N: [ReduceByKey], [FirstN].
 //   - Map-reduce and distributed sort: [MapReduce], [Sort].
 //   - Any number of rows for a key, and secondary sort: [Group], [OrderValues].
 //   - Filters and conversions, without a shuffle: [Map].
@@ -39,7 +35,7 @@
 // # Input
 //
 //   - Files: [Lines], [CSV], [JSONLines], [Files]. Package data/parquet reads Parquet.
-//   - Options and bad records: [Source.With], [Source.SkipBad], [InputFile].
+//   - Options and bad records: [Source.With], [Source.SkipBad], [Reject], [InputFile].
 //   - Values and earlier results: [List], [Table.Source], [From].
 //   - Unions: [Source.And], [Both].
 //   - Custom formats: [RegisterFormat], [Formatted].

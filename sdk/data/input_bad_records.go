@@ -21,6 +21,10 @@ type recordCounts struct {
 	Records int64  `json:"records,omitempty"`
 	Skipped int64  `json:"skipped,omitempty"`
 	File    string `json:"file,omitempty"` // lists the skipped ones
+	// Rejected counts those of the skipped records that the mapper has rejected.
+	Rejected int64 `json:"rejected,omitempty"`
+	// Emptied is set for a job that has the notice allSkipped.
+	Emptied bool `json:"emptied,omitempty"`
 }
 
 // skippedRecord is one line of recordCounts.File.
@@ -72,6 +76,11 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 		}
 	} else if numbered, ok := r.Rows.(format.Numbered); ok {
 		record.Row = numbered.Row()
+	} else if r.piece.Part != nil {
+		record.Reason = r.location(0) + ": " + record.Reason
+	} else if r.list != nil {
+		item := r.piece.Items[r.n-1]
+		record.Record = string(item[:min(len(item), maxSkippedText)])
 	}
 	if s.file == nil {
 		file, err := s.store.Create(ctx, s.name)
@@ -110,6 +119,7 @@ func gatherSkipped(
 	for _, r := range runs {
 		all.Records += r.Tally.Records
 		all.Skipped += r.Tally.Skipped
+		all.Rejected += r.Tally.Rejected
 		if r.Tally.Skipped > 0 {
 			// A worker of release 0.2 may have dropped the limit from w.
 			limit, files = cmp.Or(limit, r.Split.Work.Bad), append(files, r.Tally.File)
@@ -128,6 +138,13 @@ func gatherSkipped(
 	if (limit.Max > 0 && all.Skipped > limit.Max) || (limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share) {
 		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them",
 			all.Skipped, all.Records, store.PathIn(w.Store, all.File)))
+	}
+	if hasEmptiedInput(runs) {
+		// Release 0.8 let a strict job pass whose records could not be decoded, so that only warns.
+		all.Emptied = all.Rejected > 0
+		if !all.Emptied {
+			sdk.Log(ctx).Warn(allSkippedText)
+		}
 	}
 	return all, nil
 }

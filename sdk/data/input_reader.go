@@ -51,6 +51,9 @@ func (p *piece) recordType() reflect.Type {
 	return reflect.TypeOf(target(reflect.New(p.record).Interface(), p.Side)).Elem()
 }
 
+// isPartial reports whether the piece is only a range of a file.
+func (p *piece) isPartial() bool { return p.Stamp != nil && p.Size < p.Stamp.Size }
+
 // withOptions is appended to the format name of an input that has ReadOptions. It makes a worker of
 // release 0.2 reject the input instead of ignoring the options.
 const withOptions = "+options"
@@ -65,10 +68,11 @@ func isText(name string) bool {
 // reader reads the records of a piece.
 type reader struct {
 	Rows
-	piece *piece
-	input *input         // nil for lists, tables and whole files
-	text  *text.Position // nil unless the input is text
-	n     int64          // records so far
+	piece    *piece
+	input    *input         // nil for lists, tables and whole files
+	text     *text.Position // nil unless the input is text
+	n        int64          // records so far
+	rejected int64          // those of them that the mapper has rejected
 
 	list    *format.Decoder // nil unless the input is a list
 	notices notice.Boundary
@@ -88,7 +92,10 @@ func (p *piece) inputName() string {
 // noticeFields reports the fields that the records so far have not filled. skipped of them were bad.
 func (r *reader) noticeFields(skipped int64) {
 	p := r.piece
-	file := notice.File{Boundary: r.notices, Path: p.Path, Partial: p.Stamp != nil && p.Size < p.Stamp.Size}
+	file := notice.File{Boundary: r.notices, Path: p.Path, Partial: p.isPartial()}
+	if r.input == nil { // the piece may be a single record, and no read option could be wrong
+		skipped -= r.rejected
+	}
 	if skipped > 0 && skipped == r.n {
 		file.AllSkipped()
 	}
@@ -101,6 +108,15 @@ func (r *reader) noticeFields(skipped int64) {
 		r.notices.Decoded(r.list, nil)
 	} else if rows, ok := r.Rows.(notice.Reporting); ok {
 		rows.Report(file)
+	}
+}
+
+// retract keeps the current record out of what noticeFields reports.
+func (r *reader) retract() {
+	if r.list != nil {
+		r.list.Retract()
+	} else if rows, ok := r.Rows.(format.Retractable); ok {
+		rows.Retract()
 	}
 }
 
@@ -187,7 +203,7 @@ func (r *reader) finish(err error) error {
 // broken adds the record's location to an error from Next or Read, and makes it permanent unless it
 // came from reading a table's file.
 func (r *reader) broken(err error) error {
-	if r.piece.Part != nil && !errors.Is(err, errDecode) {
+	if r.piece.Part != nil && !errors.Is(err, errDecode) && !isRejection(err) {
 		return err // the store may recover
 	}
 	if errors.As(err, new(text.HeaderError)) {
@@ -219,7 +235,10 @@ func (r *reader) location(budget int64) string {
 	case "list":
 		return fmt.Sprintf("item %d of this part of the list", r.n)
 	case "table":
-		return p.Part.Name
+		if key := r.Rows.(*tableRows).describeKey(); key != "" {
+			return fmt.Sprintf("the row of %s (%s)", key, p.Part.Name)
+		}
+		return fmt.Sprintf("%s, row %d", p.Part.Name, r.n)
 	}
 	return fmt.Sprintf("%s, row %d of its part", p.Path, r.n)
 }
@@ -257,6 +276,7 @@ type tableRows struct {
 	from *spill.Merger
 	row  *spill.Cursor
 	set  func(v any, key, value []byte) error
+	keys *codec.Codec // nil until the rows are known to fit the mapper's type
 
 	stored  codec.RowTypes
 	notices notice.Boundary
@@ -289,6 +309,7 @@ func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
 			reader(codec.RowTypes, notice.Boundary) (func(v any, key, value []byte) error, codec.Adapter)
+			keyCodec() *codec.Codec
 		})
 		if !ok {
 			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
@@ -303,11 +324,20 @@ func (r *tableRows) Read(v any) error {
 		if r.row.Invalid != nil {
 			return fmt.Errorf("%w: %w", errDecode, r.row.Invalid)
 		}
+		r.keys = row.keyCodec()
 	}
 	if err := r.set(v, r.row.Key, r.row.Value); err != nil {
 		return fmt.Errorf("%w: %w", errDecode, err)
 	}
 	return nil
+}
+
+// describeKey names the key of the current row, or returns "".
+func (r *tableRows) describeKey() string {
+	if r.keys == nil || r.row == nil {
+		return ""
+	}
+	return describeStoredKey(r.keys, r.row.Key)
 }
 
 // errDecode marks a row that does not fit its Go type. Retrying cannot help.
@@ -325,5 +355,7 @@ func (r *Row[K, V]) reader(
 		return values.Read(value, &row.Value)
 	}, codec.AdapterOf(keys.Untyped, values.Untyped, stored, notices)
 }
+
+func (r *Row[K, V]) keyCodec() *codec.Codec { return codec.ForKey[K]().Untyped }
 
 func (r *tableRows) Close() error { return r.from.Close() }

@@ -252,8 +252,9 @@ func applyOptions(inputs []Input, options *ReadOptions) []Input {
 	return inputs
 }
 
-// BadRecords limits how many records that cannot be decoded a job skips before it fails. If both
-// fields are set, both limits apply. The zero value skips none.
+// BadRecords limits how many bad records a job skips before it fails: those that cannot be decoded,
+// and those for which its mapper returns [Reject]. If both fields are set, both limits apply. The
+// zero value skips none.
 type BadRecords struct {
 	Max   int64   `json:"max,omitempty"`
 	Share float64 `json:"share,omitempty"` // of all records, from 0 to 1

@@ -105,8 +105,8 @@ func loadRows[K, I comparable, V any](ctx context.Context, t Table[K, V], index 
 		before := len(all)
 		all[key] = row.Value
 		if len(all) == before {
-			shown := fmt.Sprint(reflect.Indirect(reflect.ValueOf(row.Key)))
-			return nil, sdk.Permanent(fmt.Errorf("the table has several rows with the key %.100q: use data.Join", shown))
+			err := fmt.Errorf("the table has several rows with the %s: use data.Join", describeKey(row.Key))
+			return nil, sdk.Permanent(err)
 		}
 	}
 	return all, nil

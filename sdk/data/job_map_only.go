@@ -52,6 +52,8 @@ func (writtenRows) Finish(w *spill.Writer) (int64, error) {
 
 func (writtenRows) Free() {}
 
+func (writtenRows) Combining() (key []byte, ok bool) { return nil, false }
+
 // collectParts is the last task of a Map, whose runs are the parts of its table.
 func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) {
 	if len(runs) == 0 {

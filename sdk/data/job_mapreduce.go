@@ -52,6 +52,39 @@ func MapReduce[In any, K comparable, V, Out any](name string,
 	return f.declare(f.newProgram(name, kindMapReduce), opts)
 }
 
+// ReduceByKey declares a [MapReduce] that merges the values of each key into one, two at a time and
+// in input order. merge is also the job's combiner, so it must be associative, like a sum or a
+// maximum. It gets copies, which it may modify, and is not called for a key with a single value.
+// Combine and OrderValues panic on the result.
+func ReduceByKey[In any, K comparable, V any](name string,
+	each func(ctx context.Context, in In, emit func(K, V)) error,
+	merge func(a, b V) V, opts ...sdk.WorkflowOption,
+) *Reduction[In, K, V, V] {
+	if each == nil || merge == nil {
+		panic("data: ReduceByKey " + name + " needs both functions")
+	}
+	f := newFuncs(each, func(_ context.Context, _ K, values iter.Seq[V], emit func(V)) error {
+		var merged V
+		first := true
+		for v := range values {
+			if !first { // zero is not neutral for a minimum or a product
+				v = merge(merged, v)
+			}
+			merged = v
+			first = false
+		}
+		if !first { // otherwise reading has failed, and so will the task
+			emit(merged)
+		}
+		return nil
+	})
+	f.combine = merge
+	p := f.newProgram(name, kindMapReduce)
+	p.tables = new(sync.Pool)
+	p.merges = true
+	return f.declare(p, opts)
+}
+
 // Group declares the general form of a [MapReduce], whose rules apply: its reducer emits any number
 // of rows for a key. The table has them under that key, in the order in which they were emitted.
 func Group[In any, K comparable, V, Out any](name string,
@@ -76,15 +109,22 @@ func OrderValues[In any, K comparable, V, Out any, O comparable](r *Reduction[In
 	if by == nil || p.combines() {
 		panic("data: " + p.name + ": OrderValues needs a function, and a job without a combiner")
 	}
-	p.order = codec.ForKey[O]().Untyped
-	f.order = func(value *V) func() unsafe.Pointer {
+	if p.first > 0 {
+		panic("data: FirstN " + p.name + " already orders its values")
+	}
+	p.order, f.order = orderBy(by)
+	return f.declare(&p, r.options)
+}
+
+// orderBy returns program.order and userFuncs.order for a function.
+func orderBy[V any, O comparable](by func(V) O) (*codec.Codec, func(value *V) func() unsafe.Pointer) {
+	return codec.ForKey[O]().Untyped, func(value *V) func() unsafe.Pointer {
 		order := new(O)
 		return func() unsafe.Pointer {
 			*order = by(*value)
 			return unsafe.Pointer(order)
 		}
 	}
-	return f.declare(&p, r.options)
 }
 
 // Sort declares a distributed sort: a [MapReduce] without a reducer. The result has every emitted
@@ -107,6 +147,9 @@ func Sort[In any, K comparable, V any](name string,
 // associative, and must not change the reducer's result. It gets copies, which it may modify.
 func (r *Reduction[In, K, V, Out]) Combine(combine func(a, b V) V) *Reduction[In, K, V, Out] {
 	r.program.reject("Combine", kindMap, kindJoin)
+	if r.program.merges {
+		panic("data: ReduceByKey " + r.program.name + " already has a combiner")
+	}
 	if r.program.order != nil {
 		panic("data: " + r.program.name + " orders its values, so it cannot have a combiner")
 	}

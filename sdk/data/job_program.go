@@ -32,7 +32,9 @@ type program struct {
 	input                 reflect.Type // of the mapper's records
 	keys, values, results *codec.Codec
 	loops                 recordLoops
-	order                 *codec.Codec // set by OrderValues
+	order                 *codec.Codec // set by OrderValues and FirstN
+	first                 int          // the n of FirstN, or 0
+	merges                bool         // set by ReduceByKey, whose combiner must stay its reducer
 	stream                streamer     // if set, it replaces loops
 
 	// tables pools the combiner's *combine.Table[V], so that a table that has grown serves the next
@@ -74,11 +76,12 @@ func (p *program) runKeys() *codec.Codec {
 	if p.order == nil {
 		return p.keys
 	}
-	return &codec.Codec{
-		Type:   p.keys.Type,
-		Schema: p.keys.TypeName() + " by " + p.order.TypeName(),
-		Err:    cmp.Or(p.keys.Err, p.order.Err),
+	schema := p.keys.TypeName() + " by " + p.order.TypeName()
+	// A run for a smaller n lacks rows. Neither the cache nor a reducer takes one of another schema.
+	if p.first > 0 {
+		schema += fmt.Sprint(" first ", p.first)
 	}
+	return &codec.Codec{Type: p.keys.Type, Schema: schema, Err: cmp.Or(p.keys.Err, p.order.Err)}
 }
 
 // recordLoops is the code of a program that depends on its types. It is called a few times for
@@ -88,8 +91,9 @@ type recordLoops interface {
 	collect(p *program, m *mapping, d spill.Partitioner) mapOutput
 	// forward connects m to the mapper, and passes pointers to each emitted key and value to emit.
 	forward(m *mapping, emit func(key, value unsafe.Pointer) error)
-	// reducer returns a function that reduces a merger's current bucket. It is for one task.
-	reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error
+	// reducer returns a function that reduces a merger's current bucket. It is for one task, and
+	// keeps largest up to date.
+	reducer(ctx context.Context, p *program, largest *largestKey) func(*spill.Merger, *spill.Writer) error
 }
 
 // userFuncs holds the user's functions, and implements recordLoops with them.
@@ -137,20 +141,20 @@ func recast[To, From any](r sdk.Ref[From]) sdk.Ref[To] { return *(*sdk.Ref[To])(
 
 //go:noinline
 func (p *program) addSteps(in sdk.Ref[sourceSpec]) sdk.Ref[Stored] {
-	plan, planning := sdk.NewTask(p.name+".plan", p.prepare).WithChore(Sweeping), []sdk.StepOption{sdk.StepName("plan")}
+	plan, planning := ownTask(p.name+".plan", p.prepare).WithChore(Sweeping), []sdk.StepOption{sdk.StepName("plan")}
 	if p.stream == nil {
 		planning = append(planning, sdk.After(p.addScans(in, plan)))
 	}
 	splits := sdk.Then(recast[planInput](in), plan, planning...)
 	mapping := append([]sdk.EachOption{sdk.StepName("map")}, p.mapping...)
 	if p.kind == kindMap { // its tasks have their own names, since a deploy may turn a Sort into a Map
-		parts := sdk.Each(splits, sdk.NewTask(p.name+".rows", p.mapSplit), mapping...)
+		parts := sdk.Each(splits, ownTask(p.name+".rows", p.mapSplit), mapping...)
 		finishing := addGate(p, parts, func(runs []run) []reduceOutput { return partsOf(runs, recordCounts{}) })
-		return sdk.Then(parts, sdk.NewTask(p.name+".collect", p.collectParts), finishing...)
+		return sdk.Then(parts, ownTask(p.name+".collect", p.collectParts), finishing...)
 	}
-	runs := sdk.Each(splits, sdk.NewTask(p.name+".map", p.mapSplit), mapping...)
-	partitions := sdk.Then(runs, sdk.NewTask(p.name+".shuffle", p.shuffle), sdk.StepName("shuffle"))
-	parts := sdk.Each(partitions, sdk.NewTask(p.name+".reduce", p.reducePartition), sdk.StepName("reduce"))
+	runs := sdk.Each(splits, ownTask(p.name+".map", p.mapSplit), mapping...)
+	partitions := sdk.Then(runs, ownTask(p.name+".shuffle", p.shuffle), sdk.StepName("shuffle"))
+	parts := sdk.Each(partitions, ownTask(p.name+".reduce", p.reducePartition), sdk.StepName("reduce"))
 	finishing := addGate(p, parts, func(made []reduceOutput) []reduceOutput { return made })
-	return sdk.Then(parts, sdk.NewTask(p.name+".finish", p.finish), finishing...)
+	return sdk.Then(parts, ownTask(p.name+".finish", p.finish), finishing...)
 }

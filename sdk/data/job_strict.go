@@ -14,7 +14,9 @@ import (
 
 // Strict returns a copy that fails if the job has a notice about values, or if one of the jobs has
 // whose tables reach it through sources and parameters. A workflow that exports the copy's result
-// also fails if the layout cannot hold a value. Either happens before the destination is changed.
+// also fails if the layout cannot hold a value. Either happens before a part in the destination is
+// changed. But a value that cannot be written at all, such as NaN in JSON, may fail the export after
+// it has removed _SUCCESS.
 //
 // It also fails if a single record of an input file has no value for a field. Pointers, slices and
 // omitempty fields need none, and strings may be null.
@@ -60,7 +62,7 @@ func addGate[T any](p *program, results sdk.Ref[[]T], parts func([]T) []reduceOu
 	if !p.strict {
 		return options
 	}
-	gate := sdk.NewTask(p.name+mrstats.GateSuffix, func(ctx context.Context, results []T) (mrstats.Verdict, error) {
+	gate := ownTask(p.name+mrstats.GateSuffix, func(ctx context.Context, results []T) (mrstats.Verdict, error) {
 		return p.gate(ctx, parts(results))
 	})
 	return append(options, sdk.After(sdk.Then(results, gate, sdk.StepName("strict"))))
@@ -108,15 +110,15 @@ func (p *program) rejectNotices(ctx context.Context, texts []string) error {
 		"since a retry does not read the input again, or pass the label in brackets to Strict", quoted))
 }
 
-// checkedFor adds the steps that find the notices of a strict job's output. The tasks that write
-// would find them too late, because a bucket has no staging.
+// checkedFor adds the steps that find the notices of a strict job's output. The export's own check
+// finds only errors, and the tasks that write to a bucket would find notices too late.
 //
 //go:noinline
 func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.Ref[Stored] {
 	if !p.strict || o.checkRows(notice.Collect(context.Background())) == nil {
 		return table
 	}
-	divide := sdk.NewTask(name+".strict-parts", func(_ context.Context, t Stored) ([]Stored, error) {
+	divide := ownTask(name+".strict-parts", func(_ context.Context, t Stored) ([]Stored, error) {
 		parts := make([]Stored, len(t.Parts))
 		for i := range parts {
 			parts[i] = Stored{
@@ -131,7 +133,7 @@ func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.
 		Table Stored `json:"table"`
 	}
 	type gateInput = sdk.Pair[Stored, []Counters]
-	gate := sdk.NewTask(name+mrstats.GateSuffix, func(ctx context.Context, in gateInput) (checked, error) {
+	gate := ownTask(name+mrstats.GateSuffix, func(ctx context.Context, in gateInput) (checked, error) {
 		var total Counters
 		for _, c := range in.Second {
 			total.Add(c)
@@ -140,7 +142,7 @@ func (p *program) checkedFor(o *output, name string, table sdk.Ref[Stored]) sdk.
 		return checked{verdict, in.First}, err
 	})
 	parts := sdk.Then(table, divide, sdk.StepName("strict-parts"))
-	found := sdk.Each(parts, sdk.NewTask(name+".strict-rows", o.noticesOf), sdk.StepName("strict-rows"))
+	found := sdk.Each(parts, ownTask(name+".strict-rows", o.noticesOf), sdk.StepName("strict-rows"))
 	passed := sdk.Then(sdk.Zip(table, found), gate, sdk.StepName("strict"))
 	return sdk.Pick(passed, func(c *checked) *Stored { return &c.Table })
 }

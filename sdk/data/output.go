@@ -32,9 +32,10 @@ const parallelWrites = 4
 // An empty table produces one file without rows. [Reduction.Written] does the same on the workers.
 //
 // The files replace the directory's existing partition files of this layout, and _SUCCESS appears
-// last. A [Source] gets the old rows, the new rows or an error, never a mixture. A local directory
-// keeps its old files until all new ones are written. In a bucket, a late request of an interrupted
-// export can still change the files; Write logs a warning if it finds that one was interrupted.
+// last. A [Source] gets the old rows, the new rows or an error, never a mixture. No part is
+// replaced until every row has been encoded, so a value that the layout cannot hold changes none.
+// In a bucket, a late request of an interrupted export can still change the files; Write logs a
+// warning if it finds that one was interrupted.
 //
 // Write is idempotent, but concurrent writes of different tables need different directories: only
 // export jobs take turns. The files belong to the caller and outlive the job.
@@ -66,15 +67,16 @@ func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File,
 		return nil, err
 	}
 	defer func() { // no retry will publish them
+		if !d.Stages() {
+			return
+		}
 		for _, p := range staging {
 			_ = os.Remove(store.PathIn(p.Folder, p.Name))
 		}
 	}()
-	staged, err := inParallel(ctx, staging, o.write)
-	if err != nil {
+	if in.Staged, err = inParallel(ctx, staging, o.write); err != nil {
 		return nil, err
 	}
-	in.Staged = filesOf(staged)
 	parts, err := o.begin(ctx, in)
 	if err != nil {
 		return nil, err
@@ -153,7 +155,8 @@ func (r *Reduction[In, K, V, Out]) exported(name string, o *output) *sdk.Workflo
 // The first two steps write the files under hidden names, and "write" then only renames them.
 // Renaming them in "end" would be simpler, but a worker of release 0.5 would not do it. This way
 // the staged files are a cache, and such a worker can run any step: it writes the file again.
-// The first two steps use the tasks of the next two, since it has no others.
+// The first two steps use the tasks of the next two, since it has no others. For a bucket, they
+// only check that the rows can be written; see output.check.
 //
 //go:noinline
 func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[string],
@@ -163,20 +166,20 @@ func (o *output) addSteps(name string, table sdk.Ref[Stored], folder sdk.Ref[str
 		return o.addDirectorySteps(name, table, folder, fields...)
 	}
 	inputWith := o.inputs(table, folder, fields)
-	begin := sdk.NewTask(name+".begin", func(ctx context.Context, in exportInput) ([]partition, error) {
+	begin := ownTask(name+".begin", func(ctx context.Context, in exportInput) ([]partition, error) {
 		ctx = claim.WhileActive(ctx)
 		if in.Prepare {
 			return o.prepare(ctx, in)
 		}
 		return o.begin(notice.Keep(ctx), in)
 	})
-	write := sdk.NewTask(name+".write", func(ctx context.Context, p partition) (partFile, error) {
+	write := ownTask(name+".write", func(ctx context.Context, p partition) (partFile, error) {
 		return o.writeNoticing(claim.WhileActive(ctx), p)
 	})
 	prepare := sdk.Into(sdk.Const(folder, true), func(in *exportInput) *bool { return &in.Prepare })
 	parts := sdk.Then(inputWith(prepare), begin, sdk.StepName("prepare"))
-	files := recast[[]File](sdk.Each(parts, write, sdk.StepName("stage")))
-	staged := sdk.Into(files, func(in *exportInput) *[]File { return &in.Staged })
+	files := sdk.Each(parts, write, sdk.StepName("stage"))
+	staged := sdk.Into(files, func(in *exportInput) *[]partFile { return &in.Staged })
 	parts = sdk.Then(inputWith(staged), begin, sdk.StepName("begin"))
 	written := sdk.Each(parts, write, sdk.StepName("write"))
 	return addEnd(name, recast[[]dividedPartition](parts), written, folder, o.end)
@@ -230,10 +233,10 @@ func newOutput[K comparable, V any](layout Layout) *output {
 
 // exportInput is the input of the steps "prepare" and "begin". For release 0.5 it is an sdk.Pair.
 type exportInput struct {
-	Table   Stored `json:"first"`
-	Folder  string `json:"second"`
-	Prepare bool   `json:"prepare,omitempty" fanfold:"shapeless"`
-	Staged  []File `json:"staged,omitempty" fanfold:"shapeless"` // by partition
+	Table   Stored     `json:"first"`
+	Folder  string     `json:"second"`
+	Prepare bool       `json:"prepare,omitempty" fanfold:"shapeless"`
+	Staged  []partFile `json:"staged,omitempty" fanfold:"shapeless"` // by partition
 	// Surveyed has the names of the files that each partition will write into directories.
 	Surveyed [][]export.WrittenFile `json:"surveyed,omitempty" fanfold:"shapeless"`
 	// Values and EmptyAllowed are those of a Replacement.
@@ -259,6 +262,9 @@ type partition struct {
 	Lines bool `json:"lines,omitempty"`
 	// Staged is the file under its hidden name, if the step "stage" has written it.
 	Staged *File `json:"staged,omitempty" fanfold:"shapeless"`
+	// Check takes the place of Parts in a check. A worker of release 0.8 thus uploads no rows, but
+	// only an empty file under the hidden name, which the last step deletes.
+	Check []Part `json:"check,omitempty" fanfold:"shapeless"`
 	// Turn is export.Destination.Turn.
 	Turn string `json:"turn,omitempty" fanfold:"shapeless"`
 	// Noticed is set for the first partition, and has the notices of the step "begin".
@@ -354,7 +360,7 @@ func (o *output) start(ctx context.Context, in exportInput) (export.Destination,
 	return d, nil
 }
 
-// prepare lists the files to stage.
+// prepare lists the files to stage, or for a bucket to check.
 func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, error) {
 	d, err := o.start(ctx, in)
 	// An export with a probe leaves _SUCCESS until it has the turn. Before that, a later export does
@@ -362,19 +368,29 @@ func (o *output) prepare(ctx context.Context, in exportInput) ([]partition, erro
 	if err == nil && in.Probe == "" {
 		err = o.withdrawSuccess(ctx, d)
 	}
-	if err != nil || !d.Stages() {
-		return []partition{}, err
+	if err != nil {
+		return nil, err
 	}
 	parts := slices.DeleteFunc(o.partitions(in), func(p partition) bool { return p.Name == export.SkippedName })
 	for i := range parts {
 		parts[i].Name = export.Staged(parts[i].Name, d.Claim.Owner)
 	}
-	return parts, nil
+	if d.Stages() {
+		return parts, nil
+	}
+	if len(in.Table.Parts) == 0 { // the layout may still reject the type of the rows
+		_, err := o.check(ctx, parts[0])
+		return []partition{}, err
+	}
+	return forCheck(parts), nil
 }
 
 // begin takes the turn, and lists the files to publish.
 func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error) {
 	d, err := o.start(ctx, in)
+	if err == nil && !d.Stages() {
+		err = o.checkRemaining(ctx, in)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -392,8 +408,9 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 		parts[i].Turn = holder.Turn
 	}
 	for i := range min(len(parts), len(in.Staged)) {
-		if export.HiddenExtension(in.Staged[i].Path) != "" { // not so if release 0.5 has prepared
-			parts[i].Staged = &in.Staged[i]
+		// The name is not hidden if release 0.5 has prepared.
+		if d.Stages() && export.HiddenExtension(in.Staged[i].Path) != "" {
+			parts[i].Staged = &in.Staged[i].File
 		}
 	}
 	// A worker of release 0.5 writes without marking.
@@ -404,8 +421,11 @@ func (o *output) begin(ctx context.Context, in exportInput) ([]partition, error)
 	return parts, d.Store.Remove(ctx, export.SkippedName)
 }
 
-// write publishes a partition's staged file, or else writes the file.
+// write checks a partition, publishes its staged file, or else writes the file.
 func (o *output) write(ctx context.Context, p partition) (partFile, error) {
+	if len(p.Check) > 0 {
+		return o.check(ctx, p)
+	}
 	d, err := o.resume(ctx, p)
 	if err != nil {
 		return partFile{}, err

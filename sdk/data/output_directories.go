@@ -36,14 +36,14 @@ func (o *output) addDirectorySteps(name string, table sdk.Ref[Stored], folder sd
 	fields ...sdk.Field[exportInput],
 ) sdk.Ref[[]File] {
 	inputWith := o.inputs(table, folder, fields)
-	begin := sdk.NewTask(name+".begin", func(ctx context.Context, in exportInput) ([]dividedPartition, error) {
+	begin := ownTask(name+".begin", func(ctx context.Context, in exportInput) ([]dividedPartition, error) {
 		ctx = claim.WhileActive(ctx)
 		if in.Prepare {
 			return o.prepareDirectories(ctx, in)
 		}
 		return o.beginDirectories(notice.Keep(ctx), in)
 	})
-	write := sdk.NewTask(name+".write", func(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
+	write := ownTask(name+".write", func(ctx context.Context, p dividedPartition) ([]export.WrittenFile, error) {
 		if len(p.Survey) > 0 {
 			return o.survey(ctx, p)
 		}
@@ -169,6 +169,9 @@ func (o *output) beginDirectories(ctx context.Context, in exportInput) ([]divide
 			return struct{}{}, o.prepareDestination(ctx, d, in.Table)
 		})
 	}
+	if err == nil && !d.Stages() {
+		err = o.checkRemainingDirectories(ctx, in, parts)
+	}
 	if err != nil || !o.needsSurvey(d) {
 		return parts, err
 	}
@@ -238,8 +241,8 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 	}
 	sorter := export.NewSorter()
 	defer sorter.Free()
-	err = o.eachRow(ctx, p, func(dir, value []byte) error {
-		if err := sorter.Add(dir, value); err != nil {
+	err = o.eachRow(ctx, p, func(dir []byte, stored *spill.Cursor, _ reflect.Value) error {
+		if err := sorter.Add(dir, stored.Value); err != nil {
 			return err
 		}
 		return p.checkFiles(len(sorter.Directories))
@@ -273,8 +276,10 @@ func (o *output) writeDirectories(ctx context.Context, p dividedPartition) (file
 	return files, nil
 }
 
-// eachRow calls visit with the directory and the encoded value of each row of a partition.
-func (o *output) eachRow(ctx context.Context, p dividedPartition, visit func(dir, value []byte) error) error {
+// eachRow calls visit for each row of a partition, with its directory, its record and its decoding.
+func (o *output) eachRow(ctx context.Context, p dividedPartition,
+	visit func(dir []byte, stored *spill.Cursor, row reflect.Value) error,
+) error {
 	stated := []byte(p.Stated)
 	row := reflect.New(o.row).Elem()
 	value := row.Field(1).Addr().UnsafePointer()
@@ -296,7 +301,7 @@ func (o *output) eachRow(ctx context.Context, p dividedPartition, visit func(dir
 			return sdk.Permanent(fmt.Errorf("a row belongs in %s, but the job replaces only %s: "+
 				"filter the rows, and replace each directory with a job of its own", dir, stated))
 		}
-		if err := visit(dir, c.Value); err != nil {
+		if err := visit(dir, c, row); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/notice"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
 )
@@ -25,6 +27,8 @@ type partFile struct {
 	Receipt export.Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
 	// Noticed is for mrstats.ExportNotices.
 	Noticed map[string]int64 `json:"noticed,omitempty" fanfold:"shapeless"`
+	// Checked is set, instead of the rest, by a check.
+	Checked bool `json:"checked,omitempty" fanfold:"shapeless"`
 }
 
 func filesOf(parts []partFile) []File {
@@ -40,13 +44,18 @@ func (o *output) records(ctx context.Context, p partition) iter.Seq2[*spill.Curs
 	return p.table().converted(ctx, o.keys, o.values)
 }
 
+// writeError adds the final name of a file to an error.
+func writeError(folder, name string, err error) error {
+	return fmt.Errorf("write %s: %w", store.PathIn(folder, export.Published(name)), err)
+}
+
 // writeFile writes the file p.Name atomically. A part must be marked first.
 func (o *output) writeFile(ctx context.Context, d export.Destination, p partition,
 	records iter.Seq2[*spill.Cursor, error],
 ) (_ partFile, err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("write %s: %w", store.PathIn(p.Folder, export.Published(p.Name)), err)
+			err = writeError(p.Folder, p.Name, err)
 		}
 	}()
 	if export.HiddenExtension(p.Name) != "" && d.Turn == "" { // a turn protects staged files too
@@ -68,10 +77,10 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	switch {
 	case p.Skipped.Skipped > 0:
 		err = copySkipped(ctx, p, counted)
-	case p.Lines && (o.layout == export.AsLines || export.Compressors[o.layout] != nil): // nothing needs decoding
+	case o.copiesLines(p):
 		err = o.writeLines(ctx, p, counted)
 	default:
-		err = o.encode(ctx, p, records, counted)
+		err = o.encode(p, records, counted, o.checkRows(ctx))
 	}
 	if err != nil {
 		return partFile{}, err
@@ -85,29 +94,21 @@ func (o *output) writeFile(ctx context.Context, d export.Destination, p partitio
 	return written, err
 }
 
-// encode writes records in the output's layout.
-func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spill.Cursor, error],
-	counted *countedWriter,
+// encode writes records in the output's layout. notices may be nil.
+func (o *output) encode(p partition, records iter.Seq2[*spill.Cursor, error], to *countedWriter,
+	notices notice.Check,
 ) error {
-	to := bufio.NewWriterSize(counted, 256<<10)
+	file, err := o.newRowEncoder(to)
+	if err != nil {
+		return err
+	}
 	row := reflect.New(o.row).Elem()
 	key, value := row.Field(0).Addr().UnsafePointer(), row.Field(1).Addr().UnsafePointer()
-	inFile := row
-	if o.directories != nil {
-		inFile = reflect.New(plainRow(o.directories.Rest)).Elem()
-	}
-	rows, err := export.RowWriter(to, o.layout, inFile.Type())
-	if err != nil {
-		return sdk.Permanent(err)
-	}
 	keys, values := o.keys, o.values
 	if o.layout.HasCells() { // their writers keep nothing of a row
 		keys, values = keys.Borrowing(), values.Borrowing()
 	}
-	check := o.checkRows(ctx)
-	n := 0
 	for c, err := range records {
-		n++
 		if err == nil && !o.plain {
 			err = keys.Read(c.Key, key)
 		}
@@ -117,28 +118,77 @@ func (o *output) encode(ctx context.Context, p partition, records iter.Seq2[*spi
 		if err != nil {
 			return p.table().unreadable(err)
 		}
-		if o.directories != nil {
-			o.directories.CopyRest(inFile.Field(1), row)
+		storedKey := c.Key
+		if o.directories != nil { // the sorter has replaced it
+			storedKey = nil
 		}
-		switch err := rows.Write(inFile); {
-		case counted.err != nil:
-			return counted.err
-		case err != nil && o.plain:
-			return sdk.Permanent(fmt.Errorf("row %d: %w", n, err))
-		case err != nil:
-			return sdk.Permanent(fmt.Errorf("the row of key %.100q: %w", fmt.Sprint(row.Field(0).Interface()), err))
-		case check != nil:
-			check(row)
+		if err := file.add(row, storedKey); err != nil {
+			return err
+		}
+		if notices != nil {
+			notices(row)
 		}
 	}
-	return cmp.Or(rows.Close(), to.Flush())
+	return file.close()
+}
+
+// rowEncoder writes rows in an output's layout.
+type rowEncoder struct {
+	output   *output
+	rows     format.Writer
+	buffered *bufio.Writer
+	counted  *countedWriter
+	rest     reflect.Value // the row without its directory columns, if it has any
+	n        int
+}
+
+func (o *output) newRowEncoder(to *countedWriter) (_ *rowEncoder, err error) {
+	e := &rowEncoder{output: o, buffered: bufio.NewWriterSize(to, 256<<10), counted: to}
+	inFile := o.row
+	if o.directories != nil {
+		inFile = plainRow(o.directories.Rest)
+		e.rest = reflect.New(inFile).Elem()
+	}
+	e.rows, err = export.RowWriter(e.buffered, o.layout, inFile)
+	return e, sdk.Permanent(err)
+}
+
+// add writes a row. storedKey is its key in the table, for an error's message, and may be nil.
+func (e *rowEncoder) add(row reflect.Value, storedKey []byte) error {
+	e.n++
+	inFile := row
+	if columns := e.output.directories; columns != nil {
+		columns.CopyRest(e.rest.Field(1), row)
+		inFile = e.rest
+	}
+	err := e.rows.Write(inFile)
+	if e.counted.err != nil || err == nil {
+		return e.counted.err
+	}
+	if !codec.IsNoKey(row.Field(0).Type()) {
+		return sdk.Permanent(fmt.Errorf("the row of %s: %w", describeKey(row.Field(0).Interface()), err))
+	}
+	if key := describeStoredKey(e.output.keys, storedKey); key != "" {
+		return sdk.Permanent(fmt.Errorf("row %d, of %s: %w", e.n, key, err))
+	}
+	return sdk.Permanent(fmt.Errorf("row %d: %w", e.n, err))
+}
+
+func (e *rowEncoder) close() error { return cmp.Or(e.rows.Close(), e.buffered.Flush()) }
+
+// copiesLines reports whether a partition's rows are the lines of its file, and need no decoding.
+func (o *output) copiesLines(p partition) bool {
+	return p.Lines && (o.layout == export.AsLines || export.Compressors[o.layout] != nil)
+}
+
+// linesOf returns a partition of a streaming job as a table.
+func (o *output) linesOf(p partition) Stored {
+	return Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType}
 }
 
 // writeLines writes a partition of a streaming job.
 func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
-	lines := Stored{
-		Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.TypeName(), ValueType: codec.LineType,
-	}
+	lines := o.linesOf(p)
 	if o.layout == export.AsLines {
 		return lines.Print(ctx, to, AsLines, -1)
 	}

@@ -2,12 +2,15 @@ package data
 
 import (
 	"context"
+	"io"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/claim"
 	"github.com/fanfold/fanfold/sdk/data/internal/export"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // A survey finds the directories of an export before anything is written. An export takes its turn
@@ -30,8 +33,20 @@ func (o *output) survey(ctx context.Context, p dividedPartition) ([]export.Writt
 		return nil, err
 	}
 	p.Parts = p.Survey
+	// One encoder checks the rows of all directories, which saves sorting them.
+	var discarded *rowEncoder
+	if !d.Stages() {
+		if discarded, err = o.newRowEncoder(&countedWriter{ctx: ctx, to: io.Discard}); err != nil {
+			return nil, writeError(p.Folder, p.Name, err)
+		}
+	}
 	seen := map[string]bool{}
-	err = o.eachRow(ctx, p, func(dir, _ []byte) error {
+	err = o.eachRow(ctx, p, func(dir []byte, stored *spill.Cursor, row reflect.Value) error {
+		if discarded != nil {
+			if err := discarded.add(row, stored.Key); err != nil {
+				return writeError(p.Folder, string(dir)+p.Name, err)
+			}
+		}
 		if !seen[string(dir)] { // unlike the assignment, this does not allocate
 			seen[string(dir)] = true
 		}
@@ -44,6 +59,12 @@ func (o *output) survey(ctx context.Context, p dividedPartition) ([]export.Writt
 	files := make([]export.WrittenFile, len(dirs))
 	for i, dir := range dirs {
 		files[i].Name = dir + p.Name
+	}
+	if discarded != nil && len(files) > 0 {
+		if err := discarded.close(); err != nil {
+			return nil, writeError(p.Folder, p.Name, err)
+		}
+		files[0].Checked = true
 	}
 	return files, p.checkOutput(ctx, d, dirs)
 }

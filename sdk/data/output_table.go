@@ -302,6 +302,9 @@ func (p *program) table(made []reduceOutput) (Stored, error) {
 		}
 	}
 	t.Counters.Add(files.Notices())
+	if len(made) > 0 && made[0].Work.Skipped.Emptied {
+		noticeEmptied(&t.Counters)
+	}
 	// Only now is it known which fields no task has filled.
 	for _, n := range (Counters{Unfilled: t.Counters.Unfilled}).ValueNotices() {
 		t.Counters.Add(Counters{Noticed: map[string]int64{n.Name: 0}})

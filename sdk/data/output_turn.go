@@ -152,7 +152,7 @@ func (in endInput[Written]) settings() dividedPartition {
 func addEnd[Written any](name string, parts sdk.Ref[[]dividedPartition], written sdk.Ref[[]Written],
 	folder sdk.Ref[string], end func(context.Context, endInput[Written]) ([]File, error),
 ) sdk.Ref[[]File] {
-	task := sdk.NewTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]partFile, error) {
+	task := ownTask(name+".end", func(ctx context.Context, in endInput[Written]) ([]partFile, error) {
 		ctx = notice.Keep(claim.WhileActive(ctx))
 		files, err := end(ctx, in)
 		machine := machineOf(in.Folder)

@@ -69,6 +69,8 @@ func pairThings(l, r *thing, emit func(thing)) {
 
 func thingOrder(v thing) string { return thingKeys[*v.N%5] }
 
+func compareThings(a, b thing) int { return cmp.Compare(thingOrder(a), thingOrder(b)) }
+
 var salt = data.NewParam[int]("salt")
 
 func scatterRows[K comparable](ctx context.Context, r data.Row[K, thing], emit func(string, thing)) error {
@@ -87,6 +89,8 @@ var (
 		"sort":    data.Sort("sort", scatterRows[string]).Reuse(data.Reuse{Version: "1"}),
 		"group":   data.Group("group", scatterRows[string], totalsOf).Partitions(3),
 		"ordered": data.OrderValues(data.Group("ordered", scatterRows[string], totalsOf), thingOrder),
+		"first":   data.FirstN("first", 3, scatterRows[string], thingOrder),
+		"merge":   data.ReduceByKey("merge", scatterRows[string], thing.absorb),
 		"combine": data.MapReduce("combine", scatterRows[string], func(_ context.Context, _ string, values iter.Seq[thing]) (thing, error) {
 			return runningTotals(values, func(thing) {}), nil
 		}).Combine(thing.absorb).Reuse(data.Reuse{Version: "1"}),
@@ -133,12 +137,17 @@ func plainStage(name string, salt int, left, in []thingRow) (out []thingRow) {
 			for _, v := range slices.Concat(lefts, values) {
 				emit(v)
 			}
+		case name == "first":
+			slices.SortStableFunc(values, compareThings)
+			for _, v := range values[:min(3, len(values))] {
+				emit(v)
+			}
 		case name == "ordered":
-			slices.SortStableFunc(values, func(a, b thing) int { return cmp.Compare(thingOrder(a), thingOrder(b)) })
+			slices.SortStableFunc(values, compareThings)
 			fallthrough
 		case name == "group":
 			runningTotals(slices.Values(values), emit)
-		case name == "combine" && values != nil:
+		case (name == "combine" || name == "merge") && values != nil:
 			emit(runningTotals(slices.Values(values), func(thing) {}))
 		default:
 			for _, r := range values {
@@ -180,9 +189,11 @@ func TestRandomPipelines_EqualPlainGo(t *testing.T) {
 		seeds = 20
 	}
 	synctest.Test(t, func(t *testing.T) {
-		c, names := sdktest.NewCluster(t, 1), []string{"sort", "group", "ordered", "combine", "inner", "outer"}
+		c := sdktest.NewCluster(t, 1)
+		names := []string{"sort", "group", "ordered", "combine", "inner", "outer", "first", "merge"}
 		c.StartWorker(sdk.WorkerConfig{}, thingMap, byKey, thingJoins["inner"], thingJoins["outer"],
-			thingStages["sort"], thingStages["group"], thingStages["ordered"], thingStages["combine"])
+			thingStages["sort"], thingStages["group"], thingStages["ordered"], thingStages["combine"],
+			thingStages["first"], thingStages["merge"])
 		for seed := range seeds {
 			r := rand.New(rand.NewPCG(seed, 1))
 			var want []thingRow

@@ -50,7 +50,7 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 		stats.Gaps = kept.Gaps
 		return run{
 			Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats,
-			RowTypes: codec.TypesOf(p.runKeys(), p.values),
+			Kept: keptByCached(s.Work.Bad, pieces, kept.Records), RowTypes: codec.TypesOf(p.runKeys(), p.values),
 		}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))

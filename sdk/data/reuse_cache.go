@@ -26,9 +26,10 @@ type Reuse struct {
 	// Version identifies the code; results of other versions are not reused. The default is a hash
 	// of the executable, so every different build starts with an empty cache.
 	//
-	// It must change with the mapper, the combiner, the function of [OrderValues], the functions
-	// that prepare parameters, and the marshalers and tags of their types. It must also change with
-	// any file, setting or service that those read by themselves, which the default does not cover.
+	// It must change with the mapper, the combiner, the function of [ReduceByKey], [OrderValues] or
+	// [FirstN], the functions that prepare parameters, and the marshalers and tags of their types.
+	// It must also change with any file, setting or service that those read by themselves, which
+	// the default does not cover.
 	Version string `json:"-"`
 	// Age is how long a result is kept after its last use. Default 30 days.
 	Age time.Duration `json:"age"`

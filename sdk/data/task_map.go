@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -22,6 +23,7 @@ type run struct {
 	// Reused is set if the file came from the cache.
 	Reused bool         `json:"reused,omitempty"`
 	Tally  recordCounts `json:"tally,omitzero"`
+	Kept   keptInputs   `json:"kept,omitempty"`
 	// Lines is the number of lines in each bucket of a streaming job, where one record may stand
 	// for many lines.
 	Lines []int64       `json:"lines,omitempty"`
@@ -83,7 +85,10 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	var counters Counters
 	if p.stream == nil {
 		p.noticeOrder(meter.notices, s.Work)
-		r.Tally, err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, w, &counters)
+		m := &mapping{total: sizeOf(pieces), kept: newKeptInputs(s.Work.Bad)}
+		err = p.checked(meter.notices).mapPieces(ctx, store, s, pieces, m, w, &counters)
+		r.Tally = m.recordCounts
+		r.Kept = m.kept
 		r.Accidental = paramsOf(ctx).unavailable.Load()
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
@@ -103,12 +108,13 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 }
 
 // mapPieces runs the mapper over the pieces of a split, and writes its output sorted.
-func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *spill.Writer, c *Counters) (recordCounts, error) {
+func (p *program) mapPieces(
+	ctx context.Context, store Store, s split, pieces []piece, m *mapping, w *spill.Writer, c *Counters,
+) error {
 	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
-		return recordCounts{}, err
+		return err
 	}
-	m := &mapping{total: sizeOf(pieces)}
 	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
 	var out mapOutput
 	if p.kind == kindMap {
@@ -118,26 +124,37 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 	}
 	defer out.Free()
 	defer m.abort()
+	defer locateCombinerPanic(ctx, p.keys, out)
 	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
-			return recordCounts{}, err
+			return err
 		}
 	}
 	if err := m.commit(); err != nil {
-		return recordCounts{}, fmt.Errorf("write to the store: %w", err)
+		return fmt.Errorf("write to the store: %w", err)
 	}
 	*c = m.notices
 	c.RecordsEmitted, err = out.Finish(w)
 	if p.kind == kindMap {
 		c.RecordsWritten, c.BytesWritten, c.FilesWritten = c.RecordsEmitted, w.RawBytes, min(c.RecordsEmitted, 1)
 	}
-	return m.recordCounts, err
+	return err
 }
 
 // mapOutput is a collector without its type parameters.
 type mapOutput interface {
 	Finish(w *spill.Writer) (emitted int64, err error)
 	Free()
+	// Combining returns the encoded key for which the combiner was called and has not returned.
+	Combining() (key []byte, ok bool)
+}
+
+// locateCombinerPanic names the key if the combiner has panicked. That replaces the location of the
+// current record, which may have another key, since records are combined in batches.
+func locateCombinerPanic(ctx context.Context, keys *codec.Codec, out mapOutput) {
+	if key, ok := out.Combining(); ok {
+		linked.Attempts.LocatePanic(ctx, cmp.Or(describeStoredKey(keys, key), "the combiner"))
+	}
 }
 
 func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Partitioner) mapOutput {
@@ -147,6 +164,10 @@ func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Parti
 		keys.Append = p.appendOrdered(f.order(c.Current()))
 		c.Group(keys)
 	}
+	if p.first > 0 {
+		c.KeepFirst(p.first)
+	}
+	m.emitted = &c.Emitted
 	m.records = f.mapper(m, c.Emit, &c.Err)
 	return c
 }
@@ -167,7 +188,9 @@ func (p *program) appendOrdered(order func() unsafe.Pointer) func([]byte, unsafe
 func (f *userFuncs[In, K, V, Out]) forward(m *mapping, emit func(key, value unsafe.Pointer) error) {
 	var failed error
 	var row Row[K, V]
+	m.emitted = new(int64)
 	m.records = f.mapper(m, func(k K, v V) {
+		*m.emitted++
 		if failed == nil {
 			row.Key, row.Value = k, v
 			failed = emit(unsafe.Pointer(&row.Key), unsafe.Pointer(&row.Value))
@@ -212,12 +235,15 @@ func (f *lazyFile) abort() {
 // mapping feeds the records of pieces to a mapper.
 type mapping struct {
 	records recordLoop
+	// emitted counts the mapper's calls of emit.
+	emitted *int64
 	// sampler, if set, chooses the records that the mapper gets.
 	sampler *sampler
 	// limit is the maximum number of records to read from each piece, or 0 for all.
 	limit       int
 	done, total int64
 	notices     Counters // see Counters.Notices
+	kept        keptInputs
 	skipper
 }
 
@@ -235,7 +261,12 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	}
 	skippedBefore := m.Skipped
 	err = from.finish(m.feed(context.WithValue(ctx, pieceKey{}, p), from))
-	from.noticeFields(m.Skipped - skippedBefore)
+	skipped := m.Skipped - skippedBefore
+	from.noticeFields(skipped)
+	if from.n > 0 {
+		m.kept.note(p, from.n > skipped)
+	}
+	m.Rejected += from.rejected
 	m.done += p.Size
 	m.Records += from.n
 	if from.text != nil {
@@ -302,8 +333,15 @@ func newLoop[In, Emit any](m *mapping, each func(context.Context, In, Emit) erro
 			if !wanted {
 				continue
 			}
+			before := *m.emitted
 			err := each(ctx, *in, emit)
-			if err == nil {
+			if err != nil && *failed == nil && isRejection(err) {
+				if err := m.reject(ctx, from, err, *m.emitted > before); err != nil {
+					return err
+				}
+				continue
+			}
+			if err == nil || isRejection(err) {
 				err = *failed
 			}
 			if err != nil {

@@ -40,6 +40,8 @@ func (p *program) noticeOrder(notices *notice.Set, w workspace) {
 		p.keys.NoticeOrder(notices.At("Sort"))
 	case p.kind == kindJoin:
 		p.keys.NoticeMatching(notices.At("Join"))
+	case p.first > 0:
+		p.order.NoticeOrder(notices.At("FirstN"))
 	case p.order != nil:
 		p.order.NoticeOrder(notices.At("OrderValues"))
 	}

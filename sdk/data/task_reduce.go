@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/codec"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/store"
+	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 // reduceOutput is the result of a reduce task.
@@ -134,8 +135,9 @@ func (p *program) reduceRuns(
 	w := spill.NewWriter(to, name)
 	w.SetSchemas(p.keys.Schema, p.results.Schema)
 	var counters Counters
+	var largest largestKey
 	if p.stream == nil {
-		err = p.checked(meter.notices).reduceBuckets(ctx, s, m, w)
+		err = p.checked(meter.notices).reduceBuckets(ctx, s, m, w, &largest)
 		counters.BytesWritten = w.RawBytes
 	} else {
 		var records int64
@@ -156,14 +158,17 @@ func (p *program) reduceRuns(
 	if err != nil {
 		return reduceOutput{}, err
 	}
+	stats.Input = largest.describe()
 	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats, codec.TypesOf(p.keys, p.results)}, to.Commit(true)
 }
 
 // reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.
-func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Merger, w *spill.Writer) error {
+func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Merger, w *spill.Writer,
+	largest *largestKey,
+) error {
 	reduceBucket := spill.CopyRecords
 	if p.reduces() {
-		reduceBucket = p.loops.reducer(ctx, p)
+		reduceBucket = p.loops.reducer(ctx, p, largest)
 	}
 	for bucket := s.From; bucket < s.To; bucket++ {
 		if err := m.WriteBuckets(w, 1, reduceBucket); err != nil {
@@ -175,12 +180,13 @@ func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Mer
 }
 
 //go:noinline
-func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error {
+func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program, largest *largestKey,
+) func(*spill.Merger, *spill.Writer) error {
 	g := &group[K, V]{ctx: ctx, keys: p.keys, values: p.values.WithArena().Read, ordered: p.order != nil}
 	reduce, values := f.reduce(), g.all
 	var encoded []byte
 	var out Out
-	return func(m *spill.Merger, w *spill.Writer) error {
+	reduceBucket := func(m *spill.Merger, w *spill.Writer) error {
 		g.from = m
 		emit := func(row Out) {
 			if g.err != nil {
@@ -191,7 +197,7 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 				g.err = w.Add(g.key, encoded)
 			}
 			if g.err != nil {
-				g.err = fmt.Errorf("key %v: %w", g.read.key, g.err)
+				g.err = fmt.Errorf("key %s: %w", keyText(g.read.key), g.err)
 			}
 		}
 		for m.First() != nil {
@@ -199,16 +205,32 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 			if err != nil {
 				return err
 			}
+			before := g.n
 			err = reduce(ctx, key, values, emit)
 			g.end()
 			if g.err != nil { // a result computed from only some of the values is invalid
 				return g.err
 			}
 			if err != nil {
-				return fmt.Errorf("key %v: %w", key, err)
+				return fmt.Errorf("key %s: %w", keyText(key), err)
+			}
+			if records := g.n - before; records > largest.records {
+				*largest = largestKey{key: key, records: records}
 			}
 		}
 		return nil
+	}
+	// Like mapping.feed, this locates a panic and does not recover.
+	return func(m *spill.Merger, w *spill.Writer) error {
+		returned := false
+		defer func() {
+			if !returned {
+				linked.Attempts.LocatePanic(ctx, describeKey(g.read.key))
+			}
+		}()
+		err := reduceBucket(m, w)
+		returned = true
+		return err
 	}
 }
 
@@ -266,8 +288,8 @@ func (g *group[K, V]) next() {
 // all yields the group's values. It may be called once, and stops early if it sets g.err.
 func (g *group[K, V]) all(yield func(V) bool) {
 	if g.used && g.err == nil {
-		g.err = sdk.Permanent(fmt.Errorf("key %.100q: the reducer iterates over its values twice: "+
-			"keep them with slices.Collect", fmt.Sprint(g.read.key)))
+		g.err = sdk.Permanent(fmt.Errorf("%s: the reducer iterates over its values twice: "+
+			"keep them with slices.Collect", describeKey(g.read.key)))
 	}
 	g.used = true
 	for g.at != nil && g.err == nil {

@@ -55,6 +55,7 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 		}
 		files.Add(runs[i].Stats)
 		runs[i].Stats = nil // reducers do not need them
+		runs[i].Kept = nil
 	}
 	mapped.Add(files.Notices())
 	doc, err := list.add(runs)

@@ -119,6 +119,22 @@ func TestKept(t *testing.T) {
 	}
 }
 
+func TestTopOrders(t *testing.T) {
+	in(t, nil)
+	orders := data.List(Order{1, 5}, Order{1, 9}, Order{2, -1}, Order{1, 2}, Order{1, 7})
+	table := sdktest.Run(t, TopOrders, orders.SkipBad(data.BadRecords{Max: 1}))
+	var got []Order
+	for row, err := range table.All(t.Context()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, row.Value)
+	}
+	if diff := cmp.Diff([]Order{{1, 9}, {1, 7}, {1, 5}}, got); diff != "" {
+		t.Errorf("the top orders (-want +got):\n%s", diff)
+	}
+}
+
 func TestDaily(t *testing.T) {
 	dir := in(t, map[string]string{
 		"customers.csv": "id,name\n7,Ada\n9,Grace\n",

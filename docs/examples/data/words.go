@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"iter"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -13,19 +12,14 @@ import (
 )
 
 // Words counts words.
-var Words = data.MapReduce("words",
+var Words = data.ReduceByKey("words",
 	func(_ context.Context, line string, emit func(string, int)) error {
 		for w := range strings.FieldsSeq(line) {
 			emit(w, 1)
 		}
 		return nil
 	},
-	func(_ context.Context, word string, counts iter.Seq[int]) (n int, _ error) {
-		for c := range counts {
-			n += c
-		}
-		return n, nil
-	}).Combine(func(a, b int) int { return a + b })
+	func(a, b int) int { return a + b })
 
 // printCounts runs Words over a directory and prints the counts in key order.
 func printCounts(ctx context.Context, client *sdk.Client, dir string, out io.Writer) error {

@@ -112,15 +112,15 @@ func (r *reader) jsonUnmarshaler(t reflect.Type, tag tag) func([]byte, any) erro
 	}
 }
 
-// keepGaps takes back the gaps of the current record, before which there were n.
-func (r *reader) keepGaps(n int) {
+// Retract implements format.Retractable. Only the gaps of r.documents are reported.
+func (r *reader) Retract() {
 	if r.documents != nil {
 		r.documents.RejectRecord()
 	}
-	for _, g := range r.gaps[n:] {
+	for _, g := range r.gaps[r.oldGaps:] {
 		g.found = false
 	}
-	r.gaps = r.gaps[:n]
+	r.gaps = r.gaps[:r.oldGaps]
 }
 
 // onlyNulls reports whether the footer shows that a leaf has no value.

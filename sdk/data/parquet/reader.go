@@ -36,6 +36,7 @@ type reader struct {
 	fillings []filling
 	unscaled []string // fields whose decimal tag has no effect
 	gaps     []*gap   // those that were found
+	oldGaps  int      // how many of them were found before the current row
 
 	documents *format.Decoder // finds the gaps in JSON columns; nil if there are none
 }
@@ -135,14 +136,14 @@ func (r *reader) Read(v any) (err error) {
 			return err
 		}
 	}
-	gaps := len(r.gaps)
+	r.oldGaps = len(r.gaps)
 	if r.documents != nil {
 		r.documents.BeginRecord()
 	}
 	r.decode(record.UnsafePointer())
 	if bad := r.bad; bad != nil {
 		r.bad = nil
-		r.keepGaps(gaps) // a bad record reaches no mapper
+		r.Retract() // a bad record reaches no mapper
 		return bad
 	}
 	return nil

@@ -269,3 +269,23 @@ func TestPartSize_IsEqualForR2AndReachesTheLimitOfS3(t *testing.T) {
 		}
 	}
 }
+
+func TestExport_FailsAtOnceIfTheStoreRejectsAnEmptyPathElement(t *testing.T) {
+	client := startLateCluster(t)
+	behind(t, func(_ *fake, w http.ResponseWriter, r *http.Request) bool {
+		isEmpty := strings.Contains(r.URL.Path, "//") || strings.Contains(r.URL.Query().Get("prefix"), "//")
+		return isEmpty && refuse(w, http.StatusBadRequest, "XMinioInvalidObjectName")
+	})
+	retry := sdk.Retry(sdk.RetryPolicy{MaxAttempts: 2, First: time.Millisecond})
+	job, err := lateFlat.Submit(t.Context(), client, data.List("new").To("s3://bucket/out//"), retry)
+	must(t, err)
+	if _, err := job.Await(t.Context()); err == nil || !strings.Contains(err.Error(), emptyElementAdvice) {
+		t.Errorf("got %v, want %q", err, emptyElementAdvice)
+	}
+	for a, err := range client.Attempts(t.Context(), job.ID(), sdk.AttemptFilter{}) {
+		must(t, err)
+		if a.Number > 1 {
+			t.Errorf("got attempt %d of step %s, want no retry", a.Number, a.Step)
+		}
+	}
+}

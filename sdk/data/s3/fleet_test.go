@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -22,6 +23,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // The manual's terabyte has 4,096 splits, and 256 reducers that share the 5,500 reads a second of
@@ -50,9 +52,12 @@ func init() {
 			step := path.Base(sdk.Info(ctx).Step)
 			fmt.Println("began", step)
 			result, err := next(ctx, input)
+			_, released := errors.AsType[*link.UnreachableError](err)
 			switch {
 			case ctx.Err() != nil:
 				fmt.Println("overtaken", step)
+			case released: // an outage of 20 seconds uses no attempt
+				fmt.Println("released", step)
 			case err != nil:
 				fmt.Printf("failed %s %q\n", step, err)
 			default:

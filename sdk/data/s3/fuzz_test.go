@@ -28,7 +28,7 @@ func FuzzList(f *testing.F) {
 		`<Error><Code>NoSuchBucket</Code><Message>it is not there</Message></Error>`,
 	)}.Fuzz(f, func(t *testing.T, body []byte) {
 		for _, status := range []int{http.StatusOK, http.StatusNotFound} {
-			s := &store{session: new(session), bucket: "b", prefix: "p/", stall: time.Minute}
+			s := &store{session: new(session), traffic: new(traffic), bucket: "b", prefix: "p/", stall: time.Minute}
 			s.session.client.Store(&client{api: s3.New(s3.Options{Retryer: aws.NopRetryer{}}), region: "r", http: firstPage{status, body}})
 			var last error
 			files := 0

@@ -24,6 +24,8 @@ import (
 // credentialsTimeout limits the wait for a credential provider.
 const credentialsTimeout = time.Minute
 
+const emptyElementAdvice = "the store rejects an empty path element: check the address for an empty variable"
+
 type option = func(*s3.Options)
 
 // requestError describes a failed attempt at a request.
@@ -163,10 +165,10 @@ func (s *store) send(
 			return failed
 		}
 	}
-	err := request(c.api, func(o *s3.Options) {
-		o.Region = region
-		o.HTTPClient = guard{c.http, s.stall, &s.session.reached}
-	})
+	if ctx.Err() != nil { // the error of a canceled request would not show that it was never sent
+		return classify(context.Cause(ctx))
+	}
+	err := request(c.api, s.options(c, region))
 	if err == nil {
 		return nil
 	}
@@ -176,6 +178,21 @@ func (s *store) send(
 		pause = s.pause
 	}
 	return failed
+}
+
+func (s *store) options(c *client, region string) option {
+	return func(o *s3.Options) {
+		o.Region = region
+		o.HTTPClient = guard{client: c.http, store: s}
+	}
+}
+
+// region returns the region that the bucket's requests are signed for.
+func (s *store) region(c *client) string {
+	if learned, ok := s.session.regions.Load(s.bucket); ok {
+		return learned.(string)
+	}
+	return c.region
 }
 
 // isUnanswered reports whether a request may have left this machine without an answer from the
@@ -202,10 +219,7 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 	isStale := func() bool { return isChange && (retry.failures > 0 || time.Since(began) > maxHold) }
 	for {
 		c := s.session.client.Load()
-		region := c.region
-		if learned, ok := s.session.regions.Load(s.bucket); ok {
-			region = learned.(string)
-		}
+		region := s.region(c)
 		failed := s.send(ctx, c, region, isStale, request)
 		if isChange && failed != nil && failed.unanswered {
 			blobs.ReportUnanswered(ctx)
@@ -228,6 +242,11 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 			}
 			if failed.Archived() || failed.code == "NoSuchBucket" || failed.code == "InvalidBucketName" {
 				return sdk.Permanent(err)
+			}
+			// AWS accepts such a key, and MinIO does not. Removing the slash would turn
+			// out/$EMPTY/ into out/, and replace the export there.
+			if failed.status == http.StatusBadRequest && !failed.temporary && strings.Contains("/"+key, "//") {
+				return sdk.Permanent(fmt.Errorf("%w: %s", err, emptyElementAdvice))
 			}
 			return err
 		}

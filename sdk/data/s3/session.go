@@ -37,6 +37,8 @@ type session struct {
 	traffic     sync.Map // bucket → *traffic
 	client      atomic.Pointer[client]
 	reached     atomic.Bool // the endpoint has answered a request
+	// outage is that of the bucket which has last released a task, or nil.
+	outage atomic.Pointer[outage]
 
 	mu       sync.Mutex // guards reloaded and serializes reloads
 	reloaded time.Time
@@ -44,8 +46,9 @@ type session struct {
 
 // traffic is what all requests to one bucket share.
 type traffic struct {
-	gate gate
-	log  waitLog
+	gate   gate
+	log    waitLog
+	outage outage
 }
 
 func (s *session) trafficOf(bucket string) *traffic {

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -55,21 +54,48 @@ func omitExtras(stack *middleware.Stack) error {
 // guard is an HTTP client that cancels a request that makes no progress, and rejects a response
 // that is a web page, such as a proxy's sign-in page.
 type guard struct {
-	client  aws.HTTPClient
+	client aws.HTTPClient
+	store  *store
+}
+
+// watchdog measures how long a transfer waits without progress.
+type watchdog struct {
+	timer   *time.Timer // cancels the request
 	stall   time.Duration
-	reached *atomic.Bool // set at any response
+	silence *silenceWatch
+}
+
+func (w watchdog) start() {
+	w.timer.Reset(w.stall)
+	w.silence.start()
+}
+
+func (w watchdog) progress() {
+	w.timer.Reset(w.stall)
+	w.silence.progress()
+}
+
+func (w watchdog) stop() {
+	w.timer.Stop()
+	w.silence.stop()
 }
 
 func (g guard) Do(request *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(request.Context())
-	watchdog := time.AfterFunc(g.stall, func() { cancel(fmt.Errorf("the transfer made no progress for %v", g.stall)) })
+	s := g.store
+	watchdog := watchdog{
+		timer:   time.AfterFunc(s.stall, func() { cancel(fmt.Errorf("the transfer made no progress for %v", s.stall)) }),
+		stall:   s.stall,
+		silence: s.watchSilence(ctx),
+	}
+	watchdog.start()
 	request = request.Clone(ctx)
 	request.Header.Set("Accept-Encoding", "identity") // not signed: see omitExtras
 	if request.Body != nil && request.Body != http.NoBody {
-		request.Body = upload{request.Body, watchdog, g.stall}
+		request.Body = upload{request.Body, watchdog}
 	}
 	response, err := g.client.Do(request)
-	watchdog.Stop()
+	watchdog.stop()
 	if err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -77,8 +103,13 @@ func (g guard) Do(request *http.Request) (*http.Response, error) {
 		cancel(nil)
 		return nil, err
 	}
-	g.reached.Store(true)
-	response.Body = download{response.Body, ctx, cancel, watchdog, g.stall}
+	s.session.reached.Store(true)
+	body := download{body: response.Body, ctx: ctx, cancel: cancel, watchdog: watchdog}
+	if !isGatewayError(response.StatusCode) {
+		body.outage = &s.traffic.outage
+		body.outage.noteAnswer()
+	}
+	response.Body = body
 	if err := checkResponse(request, response); err != nil {
 		_ = response.Body.Close()
 		return nil, err
@@ -116,12 +147,11 @@ func checkResponse(request *http.Request, response *http.Response) error {
 // upload is a request body that resets the stall watchdog whenever the transport reads from it.
 type upload struct {
 	io.ReadCloser
-	watchdog *time.Timer
-	stall    time.Duration
+	watchdog watchdog
 }
 
 func (u upload) Read(b []byte) (int, error) {
-	u.watchdog.Reset(u.stall)
+	u.watchdog.progress()
 	return u.ReadCloser.Read(b)
 }
 
@@ -131,14 +161,17 @@ type download struct {
 	body     io.ReadCloser
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	watchdog *time.Timer
-	stall    time.Duration
+	watchdog watchdog
+	outage   *outage // nil if the response is not the store's
 }
 
 func (d download) Read(b []byte) (int, error) {
-	d.watchdog.Reset(d.stall)
+	d.watchdog.start()
 	n, err := d.body.Read(b)
-	d.watchdog.Stop()
+	d.watchdog.stop()
+	if n > 0 && d.outage != nil {
+		d.outage.noteAnswer()
+	}
 	if err != nil && err != io.EOF && d.ctx.Err() != nil {
 		err = context.Cause(d.ctx)
 	}

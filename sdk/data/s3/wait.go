@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
+	blobs "github.com/fanfold/fanfold/sdk/data/internal/store"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
@@ -25,6 +27,8 @@ const (
 	// maxPauseFactor limits the pause of a request that waits, as a multiple of its first pause. It
 	// is low, so that work resumes within seconds of the store.
 	maxPauseFactor = 25
+	// cleanupPauseFactor is the same for the cleanup of a released task that cannot reach the store.
+	cleanupPauseFactor = 3
 	// quickRetries is how often a throttled request is repeated before its pauses grow. The gate
 	// already slows the process down, and one unlucky request would hold up its whole task.
 	quickRetries = 5
@@ -64,7 +68,7 @@ func (r *retries) pause(ctx context.Context, failed *requestError) bool {
 		if r.counted >= attempts {
 			return false
 		}
-		sleep(ctx, doubled(s.pause, r.counted-1, maxPause))
+		sleep(ctx, jittered(doubled(s.pause, r.counted-1, maxPause)), nil)
 		return true
 	}
 	waited := time.Since(r.first)
@@ -78,7 +82,22 @@ func (r *retries) pause(ctx context.Context, failed *requestError) bool {
 	if failed.throttled() {
 		doublings -= quickRetries
 	}
-	sleep(ctx, doubled(s.pause, doublings, maxPauseFactor*s.pause))
+	pause := doubled(s.pause, doublings, maxPauseFactor*s.pause)
+	// The cleanup of a released task must not lag behind the export that it would make look unsafe.
+	// The end of the outage wakes it, but only if another request of this process finds that out.
+	if blobs.IsCleanup(ctx) && failed.unreachable() {
+		pause = min(pause, cleanupPauseFactor*s.pause)
+	}
+	pause = jittered(pause)
+	if release := s.releaseOf(ctx); release != nil && failed.unreachable() {
+		unanswered, left := s.noteFailure(r.first)
+		if left <= 0 {
+			release.Trigger(fmt.Errorf("cannot reach s3://%s: %w", s.bucket, failed), unanswered)
+			return false
+		}
+		pause = min(pause, max(left, s.pause)) // after the jitter, which would delay the release
+	}
+	sleep(ctx, pause, s.traffic.outage.end())
 	return true
 }
 
@@ -90,11 +109,15 @@ func doubled(pause time.Duration, n int, limit time.Duration) time.Duration {
 	return min(pause, limit)
 }
 
-// sleep varies the pause at random, so that requests which failed together do not return together.
-func sleep(ctx context.Context, pause time.Duration) {
+// jittered varies a pause at random, so that requests which failed together do not return together.
+func jittered(pause time.Duration) time.Duration { return pause/2 + rand.N(pause) }
+
+// sleep ends early if wake, which may be nil, is closed.
+func sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) {
 	select {
 	case <-ctx.Done():
-	case <-time.After(pause/2 + rand.N(pause)):
+	case <-wake:
+	case <-time.After(pause):
 	}
 }
 

@@ -227,10 +227,14 @@ func (w *writer) Abort() {
 		return
 	}
 	w.done = true
+	// If this fails, the bucket's lifecycle rule aborts the upload later.
+	s, key, id := w.store, w.key, *w.upload
+	if blobs.CleanUpIfReleased(w.ctx, func(ctx context.Context) { _ = s.abort(ctx, key, id) }) {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), 10*time.Second)
 	defer cancel()
-	// If this fails, the bucket's lifecycle rule aborts the upload later.
-	hasty := *w.store
+	hasty := *s
 	hasty.FailFast()
-	_ = hasty.abort(ctx, w.key, *w.upload)
+	_ = hasty.abort(ctx, key, id)
 }

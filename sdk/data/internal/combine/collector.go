@@ -19,10 +19,12 @@ type Collector[K comparable, V any] struct {
 	buffer  *spill.Buffer
 	combine func(a, b V) V // may be nil
 	// table combines flat values as they are emitted. Others are encoded, and the buffer combines them.
-	table   *Table[V]
-	tables  *sync.Pool
-	memory  spill.Grant
-	emitted int64
+	table  *Table[V]
+	tables *sync.Pool
+	firsts *firstRecords // set by KeepFirst
+	memory spill.Grant
+	// Emitted counts the records, before any are combined or dropped.
+	Emitted int64
 	// Err is the first error. Records emitted after it are dropped.
 	Err error
 	// key and value hold the record being encoded. Taking the address of Emit's parameters instead
@@ -30,6 +32,8 @@ type Collector[K comparable, V any] struct {
 	key   K
 	value V
 	sum   V // see AddValue
+	// combining is the key for which AddValue is calling the combiner, or nil.
+	combining []byte
 	// textKeys is set if K is a string type, which is its own encoding.
 	textKeys bool
 	// encoded is scratch space for the encoding of any other key, and of sum.
@@ -79,7 +83,7 @@ func (c *Collector[K, V]) Emit(k K, v V) {
 	if c.Err != nil {
 		return
 	}
-	c.emitted++
+	c.Emitted++
 	if c.table != nil {
 		if c.textKeys {
 			text := *(*string)(unsafe.Pointer(&k))
@@ -98,6 +102,10 @@ func (c *Collector[K, V]) Emit(k K, v V) {
 		return
 	}
 	c.key, c.value = k, v
+	if c.firsts != nil {
+		c.Err = c.offer()
+		return
+	}
 	c.Err = c.buffer.Add(c.keys.Append, c.values.Append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value))
 	if c.Err != nil {
 		return
@@ -131,15 +139,21 @@ func (c *Collector[K, V]) Finish(w *spill.Writer) (emitted int64, _ error) {
 		return 0, c.Err
 	}
 	w.SetSchemas(c.keys.Schema, c.values.Schema)
+	if c.firsts != nil {
+		if err := c.firsts.moveTo(c.buffer); err != nil {
+			return 0, err
+		}
+		return c.Emitted, c.buffer.Finish(w, c.firsts.copyRecords)
+	}
 	if c.combine == nil {
-		return c.emitted, c.buffer.Finish(w, spill.CopyRecords)
+		return c.Emitted, c.buffer.Finish(w, spill.CopyRecords)
 	}
 	if c.table != nil {
 		if err := c.emptyTable(false); err != nil {
 			return 0, err
 		}
 	}
-	return c.emitted, c.buffer.Finish(w, c.combineRecords)
+	return c.Emitted, c.buffer.Finish(w, c.combineRecords)
 }
 
 // combineRecords writes the merger's current bucket, combining the values of each key into one.
@@ -148,7 +162,7 @@ func (c *Collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error
 	for at := m.First(); at != nil; at = m.First() {
 		key = append(key[:0], at.Key...)
 		for first := true; at != nil && string(at.Key) == string(key); first, at = false, m.First() {
-			if err := cmp.Or(c.AddValue(at.Value, first), m.Next()); err != nil {
+			if err := cmp.Or(c.AddValue(at.Key, at.Value, first), m.Next()); err != nil {
 				return err
 			}
 		}
@@ -160,15 +174,26 @@ func (c *Collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error
 }
 
 // AddValue implements spill.Combiner.
-func (c *Collector[K, V]) AddValue(value []byte, first bool) error {
+func (c *Collector[K, V]) AddValue(key, value []byte, first bool) error {
 	if first {
 		return c.values.Read(value, unsafe.Pointer(&c.sum))
 	}
 	if err := c.values.Read(value, unsafe.Pointer(&c.value)); err != nil {
 		return err
 	}
+	c.combining = key
 	c.sum = c.combine(c.sum, c.value)
+	c.combining = nil
 	return nil
+}
+
+// Combining returns the encoded key for which the combiner was called and has not returned. Noting
+// that key is cheaper than a deferred call for each record.
+func (c *Collector[K, V]) Combining() (key []byte, ok bool) {
+	if c.table != nil && c.table.combining != nil {
+		return c.table.keyOf(c.table.combining, make([]byte, headSize)), true
+	}
+	return c.combining, c.combining != nil
 }
 
 // WriteSum implements spill.Combiner.

@@ -19,6 +19,8 @@ type Table[V any] struct {
 	// keys holds the keys that are longer than an entry's head.
 	keys []byte
 	size int64
+	// combining is the entry for which combine is running, or nil.
+	combining *entry[V]
 
 	// In a large table, a lookup misses the CPU's cache twice: for the slot, and for the entry. Records
 	// therefore wait in pending, and flush overlaps the misses of a whole batch.
@@ -94,6 +96,7 @@ func (t *Table[V]) Len() int { return len(t.entries) }
 // Reset empties the table, and keeps its memory.
 func (t *Table[V]) Reset() {
 	clear(t.slots)
+	t.combining = nil
 	t.entries, t.keys = t.entries[:0], t.keys[:0]
 	t.pending, t.pendingKeys = t.pending[:0], t.pendingKeys[:0]
 	t.size = int64(8 * len(t.slots))
@@ -170,7 +173,9 @@ func (t *Table[V]) update(hash uint32, head uint64, size uint32, key []byte, v V
 		if s := t.slots[i]; s.hash == hash {
 			e := &t.entries[s.at]
 			if e.head == head && e.size == size && (size <= headSize || string(t.keys[e.at:e.at+size]) == string(key)) {
+				t.combining = e
 				e.value = t.combine(e.value, v)
+				t.combining = nil
 				return
 			}
 		}
@@ -194,15 +199,19 @@ func (t *Table[V]) All(yield func(key []byte, value *V) bool) {
 	short := make([]byte, headSize)
 	for i := range t.entries {
 		e := &t.entries[i]
-		binary.LittleEndian.PutUint64(short, e.head)
-		key := short[:min(e.size, headSize)]
-		if e.size > headSize {
-			key = t.keys[e.at : e.at+e.size]
-		}
-		if !yield(key, &e.value) {
+		if !yield(t.keyOf(e, short), &e.value) {
 			return
 		}
 	}
+}
+
+// keyOf returns the key of an entry. A short one is written to short, which has headSize bytes.
+func (t *Table[V]) keyOf(e *entry[V], short []byte) []byte {
+	if e.size > headSize {
+		return t.keys[e.at : e.at+e.size]
+	}
+	binary.LittleEndian.PutUint64(short, e.head)
+	return short[:e.size]
 }
 
 func (t *Table[V]) grow() {

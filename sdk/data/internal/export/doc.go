@@ -53,9 +53,9 @@
 //     write _SUCCESS.
 //
 // If the job fails between steps 2 and 4, the marker stays until a retry or a later export has
-// completed the directory. In a bucket, nothing is staged: the tasks write their parts in step 3,
-// after the marker. Step 4 then begins with Destination.SettleLateRequests, and also compares each
-// part with its Receipt.
+// completed the directory. In a bucket, nothing is staged: step 1 encodes the rows and discards the
+// bytes, and the tasks write their parts in step 3, after the marker. Step 4 then begins with
+// Destination.SettleLateRequests, and also compares each part with its Receipt.
 //
 // # Rarer cases
 //

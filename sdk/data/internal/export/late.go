@@ -79,6 +79,12 @@ func (d *Destination) track(ctx context.Context, scope claim.Scope, marks bool) 
 }
 
 func (d Destination) closeSender(ctx context.Context) {
+	// An intent that an outage has left behind would cause a false notice of late requests.
+	closeLater := func(ctx context.Context) { d.Sender.Close(ctx) }
+	if store.CleanUpIfReleased(ctx, closeLater) {
+		return
+	}
+	defer store.CleanUpIfReleased(ctx, closeLater) // the removal itself may release the task
 	ctx, cancel := withGrace(store.WithoutRecheck(ctx), closeGrace)
 	defer cancel()
 	ctx, cancel = context.WithTimeout(ctx, optionalTimeout)

@@ -23,6 +23,8 @@ type WrittenFile struct {
 	Receipt Receipt `json:"receipt,omitzero" fanfold:"shapeless"`
 	// Noticed is set for the first file, and has the notices of all.
 	Noticed map[string]int64 `json:"noticed,omitempty"`
+	// Checked is set for the first file of a survey that has encoded the rows of all.
+	Checked bool `json:"checked,omitempty" fanfold:"shapeless"`
 }
 
 // DiscardStaged deletes files that will never be published. If that fails, the next export to their

@@ -84,6 +84,7 @@ func compileCell(t reflect.Type) Cell {
 			if d.isNull(view(text), t) {
 				if hasNoNull && len(text) > 0 && d.Null == nil {
 					d.CellsReadAsZero++
+					d.added.zeros++
 				} else {
 					d.NullCell = true
 				}

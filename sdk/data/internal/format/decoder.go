@@ -69,6 +69,7 @@ type Decoder struct {
 	newGaps      []gap  // that the current record is the first to have
 	wideFilled   []bool // by field, for each open object with more than maskFields
 	nullElements int    // of lists and maps, that were read as zero and are not yet a field's gap
+	added        additions
 }
 
 const (

@@ -36,6 +36,12 @@ type Numbered interface {
 	Row() int64
 }
 
+// Retractable is implemented by a data.Rows that notes what its records lack.
+type Retractable interface {
+	// Retract takes back the notes of the current record, which was read without an error.
+	Retract()
+}
+
 // Partitioned is implemented by a data.Rows that fills fields from Hive-style directories.
 type Partitioned interface {
 	// SetPartition is called once, before the first row.

@@ -53,6 +53,15 @@ func (d *Decoder) addGaps(use *structUse, mask uint64) {
 func (d *Decoder) BeginRecord() {
 	d.newGaps = d.newGaps[:0]
 	d.NullCell = false
+	d.added = additions{}
+}
+
+// additions is what the current record has added to a Decoder besides gaps. It has the size of one
+// word, because every record clears it.
+type additions struct {
+	zeros     int32 // to CellsReadAsZero
+	structs   int16
+	unmatched bool
 }
 
 // RejectRecord takes back the gaps since BeginRecord, because a bad record reaches no mapper.
@@ -61,6 +70,18 @@ func (d *Decoder) RejectRecord() {
 		g.use.gaps[g.field.number] = false
 		g.use.watched |= g.field.bit & g.use.of.required
 	}
+}
+
+// Retract takes back all that the current record has noted, so that a strict job does not fail for
+// a record that its mapper has rejected. It may be called once for a record.
+func (d *Decoder) Retract() {
+	d.RejectRecord()
+	d.CellsReadAsZero -= int64(d.added.zeros)
+	if d.added.unmatched {
+		d.RecordsUnmatched--
+	}
+	// Otherwise a type that only this record has used would have unfilled fields.
+	d.structs = d.structs[:len(d.structs)-int(d.added.structs)]
 }
 
 // FindGaps adds the gaps of a document that another decoder reads into a t. It reports whether the

@@ -40,6 +40,7 @@ func (d *Decoder) JSON(doc []byte, v any) error {
 	// Few records are zero, so the names are rarely read again.
 	if len(d.lastFields) > 0 && to.Elem().IsZero() && d.document(doc, (*Decoder).findField, nil) == nil {
 		d.RecordsUnmatched++
+		d.added.unmatched = true
 	}
 	return nil
 }

@@ -145,6 +145,7 @@ func (d *Decoder) useOf(s *jsonStruct) *structUse {
 	}
 	use := &structUse{of: s, met: make([]meeting, len(s.all)), gaps: make([]bool, len(s.all)), watched: s.required}
 	d.structs = append(d.structs, use)
+	d.added.structs++
 	return use
 }
 

@@ -46,7 +46,7 @@ type Buffer struct {
 // Combiner merges the values of one key.
 type Combiner interface {
 	// AddValue adds an encoded value to the sum, or starts a new sum with the first value of a key.
-	AddValue(value []byte, first bool) error
+	AddValue(key, value []byte, first bool) error
 	// WriteSum writes the sum as a record.
 	WriteSum(w *Writer, key []byte) error
 }
@@ -221,7 +221,7 @@ func (b *Buffer) writeTo(w *Writer) error {
 		var err error
 		if first && last {
 			err = w.addRecord(record)
-		} else if err = b.Combiner.AddValue(record[len(record)-int(size):], first); err == nil && last {
+		} else if err = b.Combiner.AddValue(key, record[len(record)-int(size):], first); err == nil && last {
 			err = b.Combiner.WriteSum(w, key)
 		}
 		if err != nil {

@@ -75,6 +75,19 @@ func (c *CSV) Read(v any) (err error) {
 	return b.directories.fill(record)
 }
 
+// Retract implements format.Retractable.
+func (c *CSV) Retract() {
+	b := c.binding
+	if b.asMap { // strings need no value
+		return
+	}
+	c.Decoder.Retract()
+	for _, column := range b.nulls {
+		column.empty--
+	}
+	b.rows--
+}
+
 // EmptyCells counts the rows so far, and the null cells of each field that needs a value.
 func (c *CSV) EmptyCells() (empty map[string]int64, rows int64) {
 	if c.binding == nil {

@@ -133,3 +133,6 @@ func (j *JSONLines) Read(v any) error {
 	}
 	return j.Decoder.JSON(j.doc, v)
 }
+
+// Retract implements format.Retractable.
+func (j *JSONLines) Retract() { j.Decoder.Retract() }
