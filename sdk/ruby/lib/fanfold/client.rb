@@ -18,6 +18,7 @@ module Fanfold
       @for_workers = [address, certificates, worker_token || token]
       @namespace = namespace
       @timeout = timeout
+      @batcher = Batcher.new { |jobs| post_shared(jobs) }
     end
 
     # The default would show the tokens.
@@ -96,9 +97,10 @@ module Fanfold
     def post(method, request)
       raise Error.new("INVALID", "#{method.inspect} is not a method of the API") unless method.match?(/\A\w+\z/)
 
-      body = JSON.generate(Messages.in_namespace(method, request, namespace))
-      @connection.request("/fanfold.v1.Fanfold/#{method}", body, wait: 2).last
+      @connection.request("/fanfold.v1.Fanfold/#{method}", body_of(method, request), wait: 2).last
     end
+
+    def body_of(method, request) = JSON.generate(Messages.in_namespace(method, request, namespace))
 
     def value(input)
       json = Messages.document(input)
@@ -114,9 +116,29 @@ module Fanfold
     end
 
     def batches(jobs)
+      return [jobs] if jobs.size == 1
+
       bytes = 0
-      jobs.chunk { |job| (bytes += job[:graph].size + job[:input][:inline].to_s.size) / BATCH_BYTES }
+      jobs.chunk { |job| (bytes += size_of(job)) / BATCH_BYTES }
           .flat_map { |_, some| some.each_slice(BATCH_JOBS).to_a }
+    end
+
+    def size_of(job) = job[:graph].size + job[:input][:inline].to_s.size
+
+    def may_share?(jobs)
+      return false if jobs.size > 1 || size_of(jobs.first) > BATCH_BYTES / Batcher::MAX_JOBS
+      # A signal's trap suspends the main thread, and may wait for the threads that wait for its request.
+      return false if Thread.current == Thread.main
+      return false if !@connection.busy? || @connection.traced?
+
+      !Messages.may_leave_no_trace?(jobs.first) # it would be repeated if the sending thread were interrupted
+    end
+
+    def post_shared(jobs)
+      _, response = @connection.request("/fanfold.v1.Fanfold/SubmitJobs", wait: 2) do
+        body_of("SubmitJobs", jobs: jobs.call)
+      end
+      response.fetch("results")
     end
 
     # Returns a result for each job. Only those that have failed temporarily are sent again.
@@ -125,7 +147,7 @@ module Fanfold
       unknown = false
       @connection.retrying(@timeout) do
         left = jobs.reject { |job| results.key?(job) }
-        answers = post("SubmitJobs", jobs: left).fetch("results")
+        answers = may_share?(left) ? [@batcher.submit(left.first)] : post("SubmitJobs", jobs: left).fetch("results")
         left.zip(answers) { |job, result| results[job] = result unless error_of(result)&.transient? }
         # A note says why no worker can run a job yet.
         answers.each { |result| result["notes"]&.each { |note| Warnings.once(note) } }

@@ -30,12 +30,25 @@ module Fanfold
       @lock = Mutex.new
       @idle = []
       @pid = Process.pid
-      @reached = false
+      @answered = nil # when a node last did
+    end
+
+    # Whether the next request is likely to find an open connection, so that no thread waits for
+    # another's handshake. Net::HTTP reopens a stale connection after it has been given the request.
+    def busy? = !@idle.empty? && !@answered.nil? && Fanfold.now - @answered < 1
+
+    # A tracer wraps Net::HTTP to add the calling thread's traceparent header, which a node gives only
+    # to a job that is sent alone.
+    def traced?
+      original = Net::HTTP.instance_method(:head).source_location&.first
+      %i[send_request request transport_request].any? do |name|
+        Net::HTTP.instance_method(name).source_location&.first != original
+      end
     end
 
     # Whether a proxy has responded in place of a cluster that was reached before.
     def route_lost?(error)
-      return false if !@reached || error.transient?
+      return false if !@answered || error.transient?
       return true if error.code == "HTTP" || error.status.to_i >= 502
 
       # A gateway's JSON can have a code too, but a node has only these for these statuses.
@@ -59,17 +72,18 @@ module Fanfold
     end
 
     # Makes one try, with GET if there is no body. Returns the status and the decoded response. The
-    # node may take wait seconds to respond.
+    # node may take wait seconds to respond. A block provides the body once there is a connection.
     def request(path, body = nil, wait: 0, headers: {})
       node, http = take
       http ||= connect(node)
+      body = yield if block_given?
       http.read_timeout = http.write_timeout = wait + 3 + (body.to_s.bytesize / 1e6)
       response = http.send_request(body ? "POST" : "GET", node.path + path, body, @headers.merge(headers))
       raise error_of(response) unless %w[200 202].include?(response.code)
       raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i
 
       decoded = JSON.parse(response.body, max_nesting: false)
-      @reached = true
+      @answered = Fanfold.now
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]
     rescue Error => e
