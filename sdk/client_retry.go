@@ -146,11 +146,14 @@ func markOwnEffect(err error, mayHaveHappened bool) error {
 }
 
 // callContext derives the context of a call. It ends when the client is closed, and gets the
-// default timeout if ctx has no deadline. A shared submit request gets no timeout, because each of
-// its callers enforces its own.
+// default timeout if ctx has no deadline. A shared submit request needs neither: sendLoop derives
+// its context from the client's life, and each of its callers enforces its own timeout.
 func (c *Client) callContext(ctx context.Context, p callOptions) (context.Context, context.CancelFunc) {
+	if p.state != nil {
+		return ctx, func() {}
+	}
 	ctx, cancel := c.untilClosed(ctx)
-	if p.state != nil || p.endless {
+	if p.endless {
 		return ctx, cancel
 	}
 	ctx, stopWatching := c.failIfUnreachable(ctx)

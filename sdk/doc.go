@@ -18,12 +18,14 @@
 //
 // # Packages
 //
-// Ten packages are for applications: this one, and the following.
+// Eleven packages are for applications: this one, and the following.
 //
 //   - [github.com/fanfold/fanfold/sdk/embedded] runs a node inside the application.
 //   - [github.com/fanfold/fanfold/sdk/durable] runs workflows that are ordinary Go functions.
+//   - [github.com/fanfold/fanfold/sdk/durablevet] checks that those functions are deterministic.
 //   - [github.com/fanfold/fanfold/sdk/sdktest] tests tasks and workflows without a server.
-//   - [github.com/fanfold/fanfold/sdk/outbox] enqueues jobs in a PostgreSQL transaction.
+//   - [github.com/fanfold/fanfold/sdk/outbox] enqueues jobs in a PostgreSQL transaction, and
+//     commits a task's database change once.
 //   - [github.com/fanfold/fanfold/sdk/data] runs map-reduce jobs over files.
 //   - [github.com/fanfold/fanfold/sdk/data/parquet] adds Parquet input and output to them.
 //   - [github.com/fanfold/fanfold/sdk/data/s3] adds object storage to them.
@@ -148,7 +150,7 @@
 //   - Status and search: [Client.Status], [StateOf], [Client.Watch], [Client.List], [Attributes],
 //     [NewView].
 //   - Diagnosis: [Client.Explain], [Client.Logs], [Client.Attempts].
-//   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.RetryWithInput],
+//   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.Repair],
 //     [Client.Fork], [Client.ChangeInput].
 //   - Dead-letter queue: [Client.Dead].
 //   - Errors: [JobError], [DeclareError], [APIError], [OutcomeUnknownError], and sentinels such as

@@ -173,6 +173,18 @@ func (linkedWorkers) Context(ctx context.Context, w *Worker, task *apiv1.Assignm
 	return a.ctx
 }
 
+func (linkedWorkers) Wrap(task Registrable, around func(context.Context, func(context.Context) error) error) {
+	core := task.definition().(*taskDef).core
+	run := core.run
+	core.run = func(ctx context.Context, input []byte) (result []byte, _ error) {
+		err := around(ctx, func(ctx context.Context) (err error) {
+			result, err = run(ctx, input)
+			return err
+		})
+		return result, err
+	}
+}
+
 func (linkedAttempts) InTask(ctx context.Context) bool { return ctx.Value(attemptKey{}) != nil }
 
 func (linkedAttempts) Exclusive(ctx context.Context) bool {
@@ -180,6 +192,34 @@ func (linkedAttempts) Exclusive(ctx context.Context) bool {
 	a.session.mu.Lock()
 	defer a.session.mu.Unlock()
 	return a.exclusive()
+}
+
+func (linkedAttempts) AtMostOnce(ctx context.Context) bool {
+	return attemptOf(ctx, "AtMostOnce").msg.AtMostOnce
+}
+
+func (linkedAttempts) Drain(ctx context.Context) bool {
+	a := attemptOf(ctx, "Drain")
+	s := a.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.runs(a) || a.ctx.Err() != nil {
+		return false
+	}
+	owner := a
+	if a.partOf != nil { // the session knows only the batch, whose context its items share
+		owner = a.partOf.owner
+	}
+	s.drainOne(owner.fence)
+	return errors.Is(context.Cause(a.ctx), ErrDraining)
+}
+
+// versionUnreachable is the cluster version from which a failure may report an unreachable service.
+const versionUnreachable = 11
+
+func (linkedAttempts) MayRelease(ctx context.Context) bool {
+	a, ok := ctx.Value(attemptKey{}).(*attempt)
+	return ok && !a.msg.AtMostOnce && a.session.clusterVersion.Load() >= versionUnreachable
 }
 
 func (linkedAttempts) InputSummary(ctx context.Context) string {

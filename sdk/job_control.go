@@ -20,8 +20,21 @@ import (
 //
 //go:noinline
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
-	return c.mutate(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: reason, Namespace: c.cfg.Namespace}))
+	return c.cancel(ctx, &apiv1.CancelJobRequest{Id: id, Reason: reason})
+}
+
+// CancelWithoutCompensation is like [Client.Cancel], but the effects of the job and of its attached
+// child jobs stay. Steps from [Finally] still run, and a retry resumes the job under the same keys. It
+// returns [ErrConflict] for an attached child job, and once a compensation has begun. Requires cluster
+// version 11, and the role operate.
+func (c *Client) CancelWithoutCompensation(ctx context.Context, id, reason string) error {
+	return c.cancel(ctx, &apiv1.CancelJobRequest{Id: id, Reason: reason, NoCompensation: true})
+}
+
+func (c *Client) cancel(ctx context.Context, q *apiv1.CancelJobRequest) error {
+	q.Namespace = c.cfg.Namespace
+	return c.mutate(ctx, "cancel job "+q.Id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.CancelJob(ctx, connect.NewRequest(q))
 		if err == nil && State(res.Msg.State) != Canceled {
 			return &APIError{Code: "CONFLICT", Message: "it has already finished: " + res.Msg.State, kind: ErrConflict}
 		}
@@ -40,25 +53,52 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 //go:noinline
 func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
 
-// RetryWithInput is like [Client.Retry], but gives the job a corrected input of at most 256 KiB.
-// Steps that succeeded keep their results, and a logged warning names those that were made from the
-// old input. An equal input makes a plain retry. Requires cluster version 10.
-//
-// A step whose input changes starts clean under a new idempotency key. So that it cannot have its
-// effect twice, RetryWithInput returns [ErrConflict] unless that step never started, was
-// compensated, or returned a [Permanent] error at its only attempt. It also does so for a map, child
-// or durable function that has begun, and if no step would read the change. The error says what to
-// do instead.
+// RetryWithInput is [Client.Repair] with a corrected input for the job. Requires cluster version 10.
 func (c *Client) RetryWithInput(ctx context.Context, id string, v any) error {
 	doc, err := c.document(reflect.TypeOf(v), v)
 	if err != nil {
 		return fmt.Errorf("sdk: retry job %s: %w: %w", id, ErrInvalid, err)
 	}
-	q := &apiv1.RetryJobWithInputRequest{Id: id, Namespace: c.cfg.Namespace, Input: &apiv1.Value{Inline: doc}}
-	return c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.repair(ctx, &apiv1.RetryJobWithInputRequest{Id: id, Input: &apiv1.Value{Inline: doc}})
+}
+
+// RepairConfig says what [Client.Repair] corrects.
+type RepairConfig struct {
+	// Input is the whole corrected input, of at most 256 KiB. For a function that has continued as new,
+	// it is that of the current run. With nil, the input stays.
+	Input any
+	// Step gives Input to this step instead of the job, if the step reads an earlier result.
+	Step string
+	// NoEffect names the steps that you have looked up, and found to have had no effect.
+	NoEffect []string
+}
+
+// Repair is like [Client.Retry], but corrects an input. Steps and journal entries that succeeded keep
+// their results, and a logged warning names those that were made from the old input. An equal input
+// makes a plain retry. Requires cluster version 11.
+//
+// A step whose input changes runs under a new idempotency key. So that it cannot have its effect twice,
+// Repair returns [ErrConflict] unless that step never started, was compensated, was clearly rejected
+// with a [Permanent] error, or is named in NoEffect. It also does so if no step would read the change.
+// The error has the key to look up, or the step to correct.
+func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error {
+	q := &apiv1.RetryJobWithInputRequest{Id: id, Step: cfg.Step, NoEffect: cfg.NoEffect}
+	if cfg.Input != nil {
+		doc, err := c.document(reflect.TypeOf(cfg.Input), cfg.Input)
+		if err != nil {
+			return fmt.Errorf("sdk: retry job %s: %w: %w", id, ErrInvalid, err)
+		}
+		q.Input = &apiv1.Value{Inline: doc}
+	}
+	return c.repair(ctx, q)
+}
+
+func (c *Client) repair(ctx context.Context, q *apiv1.RetryJobWithInputRequest) error {
+	q.Namespace = c.cfg.Namespace
+	return c.mutate(ctx, "retry job "+q.Id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.RetryJobWithInput(ctx, connect.NewRequest(q))
 		if err == nil && res.Msg.Note != "" {
-			c.log.Warn(res.Msg.Note, "job", id)
+			c.log.Warn(res.Msg.Note, "job", q.Id)
 		}
 		return err
 	}, ErrNotEnded)
@@ -216,7 +256,7 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 // The fork runs the given step, every step after it, and every step that a retry would run again.
 // It reuses the results of the other steps, and does not compensate those if it fails. If the
 // step's name is "", every step runs. The original lists the fork, but can still be retried, which
-// does the work twice: to repair a failed job, use [Client.RetryWithInput].
+// does the work twice: to repair a failed job, use [Client.Repair].
 //
 // from can also be a journal entry, as for [Client.RetryFrom]. The fork then takes over the entries
 // before it.
@@ -246,7 +286,8 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 // branches that were already decided stay decided.
 //
 // It returns [ErrConflict] if a step that reads the input is running, has processed a part of it as
-// a list, or may need it for compensation.
+// a list, or may need it for compensation. A step that has been tried keeps its idempotency key, so a
+// service may ignore its new input; ChangeInput then logs a warning with that key.
 func (c *Client) ChangeInput(ctx context.Context, id string, v any) error {
 	return c.changeInput(ctx, id, "", v)
 }
@@ -266,7 +307,11 @@ func (c *Client) changeInput(ctx context.Context, id, step string, v any) error 
 		return fmt.Errorf("sdk: change the input of job %s: %w", id, err)
 	}
 	return c.mutate(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ChangeInput(ctx, connect.NewRequest(&apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}))
+		q := &apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}
+		res, err := api.ChangeInput(ctx, connect.NewRequest(q))
+		if err == nil && res.Msg.Note != "" {
+			c.log.Warn(res.Msg.Note, "job", id)
+		}
 		return err
 	}, nil)
 }

@@ -23,7 +23,7 @@ var rewrite = flag.Bool("rewrite", false, "write testdata/surface.txt; read the 
 // line breaks applications, and an added line must be supported forever.
 func TestSurface_IsWhatWasAgreed(t *testing.T) {
 	var got string
-	for _, dir := range []string{".", "data", "durable", "embedded", "outbox", "sdktest"} {
+	for _, dir := range []string{".", "data", "durable", "durablevet", "embedded", "outbox", "sdktest"} {
 		got += "# " + dir + "\n" + strings.Join(surface(t, dir), "\n") + "\n"
 	}
 	const file = "testdata/surface.txt"

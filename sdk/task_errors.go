@@ -14,6 +14,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
@@ -29,8 +30,9 @@ func (e *permanentError) Unwrap() error { return e.err }
 // Permanent(nil) returns nil.
 //
 // At a task's first attempt, it also says that the task has had no effect, so that
-// [Client.RetryWithInput] may run it under a new key. Do not use it for a request whose outcome is
-// unknown. To run a task only once, use [AtMostOnce].
+// [Client.Repair] may run it under a new key, and a saga does not compensate it. That does not hold
+// if the error's text mentions a timeout, a broken connection or a gateway error. To run a task only
+// once, use [AtMostOnce].
 func Permanent(err error) error {
 	if err == nil {
 		return nil
@@ -207,6 +209,9 @@ func failure(err error) *apiv1.Failure {
 	var permanent *permanentError
 	f.Permanent = errors.As(err, &permanent)
 	f.Discard = discards(err)
+	if unreachable, ok := errors.AsType[*link.UnreachableError](err); ok {
+		f.UnreachableMs = milliseconds(unreachable.Waited)
+	}
 	var delay *delayError
 	if errors.As(err, &delay) {
 		if delay.limited {
@@ -225,7 +230,7 @@ func errorType(err error) string {
 	name := ""
 	for err != nil {
 		switch err.(type) {
-		case *permanentError, *delayError, *discardError:
+		case *permanentError, *delayError, *discardError, *link.UnreachableError:
 		default:
 			t := cmp.Or(replay.ErrorType(err), fmt.Sprintf("%T", err))
 			if !strings.HasPrefix(t, "*fmt.") && !(name != "" && t == "*errors.errorString") {

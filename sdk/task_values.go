@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 	"github.com/fanfold/fanfold/sdk/internal/structfield"
 )
@@ -156,7 +157,9 @@ func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string,
 	}
 	ctx = replay.Outside(ctx)
 	eachExternal(reflect.ValueOf(v), func(e External) {
-		if err := e.KeepFor(ctx, c, job); err != nil {
+		err := e.KeepFor(ctx, c, job)
+		_, released := context.Cause(ctx).(*link.UnreachableError) // the next attempt retains it
+		if err != nil && !released {
 			log.Warn("cannot retain an external value; it may be deleted before its job", "job", job, "error", err.Error())
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
 )
 
@@ -52,6 +53,7 @@ type attempt struct {
 	output atomic.Pointer[streams.Writer] // nil until it appends to a stream
 
 	panicPlace atomic.Pointer[string] // see link.LocatePanic
+	commits    dbcommit.Lazy          // of package outbox; each step of a function has its own
 
 	function    atomic.Pointer[functionAttempt] // set once its durable function runs
 	compensated bool                            // that function has recorded a compensation since its dispatch
@@ -209,7 +211,9 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	}
 	f := failure(err)
 	f.Timeout = f.Timeout || errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
+	a.commits.Peek().Mark(f)
 	if function != nil {
+		dbcommit.KeepMark(f)
 		function.failureOf(f)
 	}
 	r.Outcome = &apiv1.Report_Failure{Failure: f}

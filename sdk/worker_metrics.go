@@ -60,7 +60,7 @@ func outcomeOf(r *apiv1.Report) outcome {
 		return lost
 	case r.GetResult() != nil:
 		return succeeded
-	case f == nil:
+	case f == nil, f.UnreachableMs > 0:
 		return returned
 	case f.Discard:
 		return discarded
@@ -180,6 +180,8 @@ type logWindow struct {
 func (l *failureLog) attempt(to *slog.Logger, m *apiv1.Assignment, f *apiv1.Failure) {
 	switch {
 	case f.Snooze || f.RateLimitedMs > 0 || f.Discard:
+	case f.UnreachableMs > 0:
+		l.write(to, slog.LevelWarn, "task released: this worker cannot reach a service", m, f)
 	case f.Error.Stack != "":
 		l.write(to, slog.LevelError, "task panicked", m, f, slog.String("stack", f.Error.Stack))
 	default:

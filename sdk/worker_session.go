@@ -35,7 +35,8 @@ type session struct {
 	giveUp  chan error    // capacity 1; the worker is stuck and must exit
 	joining chan struct{} // capacity 1; full while a hello awaits its welcome
 
-	failureLog failureLog
+	failureLog    failureLog
+	knownIdentity atomic.Pointer[clusterIdentity] // nil unless a task has used package outbox
 
 	mu      sync.Mutex // guards what follows
 	id      uint64
@@ -202,6 +203,10 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 		s.acknowledge(ack)
 	}
 	for _, r := range m.Revokes {
+		if r.Cause == causeDrain {
+			s.drainOne(fenceOf(r.Fence))
+			continue
+		}
 		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
 	}
 	if m.Heartbeat && !s.beatSent.IsZero() {

@@ -22,6 +22,8 @@ const (
 	drainWarning = 2 * time.Second
 	// maxNamedTasks limits the tasks in such a line.
 	maxNamedTasks = 10
+	// causeDrain is the cause of the revocation with which `fanfold chaos app` drains an attempt.
+	causeDrain = "DRAIN"
 )
 
 // run is Worker.Run.
@@ -194,6 +196,19 @@ func (s *session) cancelRepeatable() {
 		if !a.msg.AtMostOnce {
 			a.cancel(ErrDraining)
 		}
+	}
+}
+
+// drainOne does to one attempt what a shutdown does to all, for a chaos test. Unlike a revocation, it
+// starts no watchdog: a handler may rightly finish its work. Precondition: mu is held.
+func (s *session) drainOne(f fence) {
+	a := s.running[f]
+	switch {
+	case a == nil || a.msg.AtMostOnce:
+	case s.withdraw(a):
+		s.releaseUnstarted(a)
+	default:
+		a.cancel(ErrDraining)
 	}
 }
 

@@ -56,7 +56,7 @@ func (s *session) hello() *apiv1.Hello {
 	h := &apiv1.Hello{
 		Namespace: s.worker.client.cfg.Namespace, Worker: cfg.Name, Labels: cfg.Labels, TtlMs: cfg.LeaseTTL.Milliseconds(),
 		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true, Isolate: true, ReportsLostLeases: true,
-		Signals: declaredSignals.JSON(),
+		Signals: declaredSignals.JSON(), AcceptsDrain: true,
 	}
 	for _, q := range slices.Sorted(maps.Keys(cfg.Queues)) {
 		h.Queues = append(h.Queues, &apiv1.QueueSlots{Queue: q, Slots: uint32(cfg.Queues[q])})
@@ -379,7 +379,9 @@ func (p *polledWork) Receive() (*apiv1.WorkResponse, error) {
 		p.revoked[fenceOf(f)] = true
 	}
 	for _, r := range res.Revokes {
-		p.revoked[fenceOf(r.Fence)] = true
+		if r.Cause != causeDrain { // a real revocation must still end the next poll
+			p.revoked[fenceOf(r.Fence)] = true
+		}
 	}
 	return res, nil
 }

@@ -9,6 +9,12 @@
 //
 // A row holds the complete submission, including its graph, options, ID and idempotency key, so a
 // relay needs no task declarations and a deploy does not change what it submits.
+//
+// In the other direction, [Transact] commits a task's database change once, however often the task
+// runs, and [Compensate] reverses that change in a saga. They need no relay.
+//
+//	_, err = db.ExecContext(ctx, box.TransactSchema())          // in a migration
+//	out, err := outbox.Transact(ctx, box, db, "debit", in, add) // in a task
 package outbox
 
 import (
@@ -19,6 +25,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -41,6 +48,10 @@ type Outbox struct {
 	table     string // quoted
 	index     string // quoted
 	insert    string
+
+	commits      string    // the table of Transact, quoted
+	commitsIndex string    // quoted
+	chores       *sync.Map // *sdk.Chore by *sql.DB
 }
 
 var tableName = regexp.MustCompile(`^(?:[a-z_][a-z0-9_]{0,62}\.)?([a-z_][a-z0-9_]{0,49})$`)
@@ -56,12 +67,17 @@ func New(client *sdk.Client, cfg Config) (*Outbox, error) {
 	if m == nil {
 		return nil, fmt.Errorf("outbox: invalid table %q: use name or schema.name, with lowercase letters, digits and underscores", name)
 	}
-	table := `"` + strings.Replace(name, ".", `"."`, 1) + `"`
+	table := quote(name)
 	return &Outbox{
 		client: client, namespace: linked.Clients.Namespace(client), table: table, index: `"` + m[1] + `_due"`,
 		insert: `INSERT INTO ` + table + ` (id, namespace, name, job) VALUES ($1, $2, $3, $4)`,
+
+		commits: quote(name + "_commits"), commitsIndex: quote(m[1] + "_commits_age"), chores: new(sync.Map),
 	}, nil
 }
+
+// quote quotes a name that matches tableName.
+func quote(name string) string { return `"` + strings.Replace(name, ".", `"."`, 1) + `"` }
 
 // Schema returns the SQL statements that create the table and its index if they do not exist.
 func (o *Outbox) Schema() string {

@@ -82,6 +82,9 @@ func (c *coverage) add(p *plan, units []sdk.Registrable, unfinished []string) {
 	for _, f := range p.effective {
 		c.row(f.path).faults[f.kind] = true
 	}
+	for _, gap := range p.gaps {
+		c.gaps[gap] = true
+	}
 }
 
 func (c *coverage) neverRan() []string {

@@ -38,7 +38,7 @@ func (c *Counterexample) Error() string {
 // Explore runs a workflow once without faults and then once for each failure point, and calls the
 // scenario's check after each run. It fails the test with the first schedule of faults that breaks
 // the check. setup is called before each run. Pass the option [Thorough]: without it, Explore misses
-// late writes, lost responses and repeated submissions.
+// late writes, lost responses, repeated submissions and work that a deploy cuts short.
 //
 // A fault is written step:kind, as in "charge:crash". The kinds are:
 //
@@ -224,7 +224,7 @@ func (s *script) tries(at point, kind string) bool {
 	return at.admits(kind) && at.suits(kind) && !skipped
 }
 
-// Thorough adds three kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].
+// Thorough adds four kinds of fault to [Explore]. Pass it to Explore itself, not in a [Scenario].
 //
 //   - stall: the attempt loses its lease before its handler or step runs, and runs once the job has
 //     finished without it. Its context is still live, unless the task must not overlap, as in a
@@ -232,10 +232,21 @@ func (s *script) tries(at point, kind string) bool {
 //   - lost-response: the handler runs, the attempt fails, and the job is canceled in the backoff.
 //   - lost-ack: a job that a handler submits with [sdk.ClientOf] is stored, but the answer is
 //     withheld until the call gives up, for at most a minute. The point is written step@submit.
+//   - drain: the context of a running handler or step is canceled with [sdk.ErrDraining], as at a
+//     deploy. A result counts, and an error requeues the task without using an attempt.
+//     Compensations and submitted jobs get this fault too, and at-most-once tasks never do.
 //
-// A last attempt gets only the first. The check also waits for the jobs that handlers have
+// A last attempt gets only stall and drain. The check also waits for the jobs that handlers have
 // submitted, for up to two minutes after their start times. With [RealTime], both limits are two
 // seconds. A function that acts differently in a replay fails the test instead of logging a warning.
+//
+// A drain comes at the handler's first call of its context's Err or Done, or after 8 ms if that is
+// sooner. If the handler returns an error, its next attempt is drained later: at the next call, or
+// after twice the time. From the 32nd call on, the count doubles too. That repeats until an attempt
+// succeeds or returns before its drain, for at most a tenth of the job's timeout or of a pending timer.
+// Calls on a derived context are not counted, so test doubles that get one must take some time. The
+// verdict names the handlers that have met one of these limits. A handler that takes no time and
+// ignores its context is never drained, which the verdict counts as a fault without effect.
 //
 // In [Run] and [Try] too, Thorough calls the handlers of each [sdk.Fold] again after the job, and
 // logs a warning if the result depends on the grouping of the items.

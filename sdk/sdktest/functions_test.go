@@ -171,8 +171,7 @@ func TestFunctions_Limits(t *testing.T) {
 		})
 		var undone atomic.Int64
 		undo := sdk.NewTask("undo", func(context.Context, int) (int64, error) { return undone.Add(1), nil })
-		//lint:ignore SA1019 at this limit New fails the job, whereas Define holds it
-		saga := durable.New("saga", func(ctx context.Context, n int) (int, error) {
+		saga := durable.Define("saga", func(ctx context.Context, n int) (int, error) {
 			for i := range n {
 				durable.Compensate(ctx, "do", undo, i)
 				_, _ = durable.Step(ctx, "do", func(context.Context) (int, error) { return i, nil })
@@ -197,8 +196,8 @@ func TestFunctions_Limits(t *testing.T) {
 		if _, err := run(timers, 25_001); err == nil || !strings.Contains(err.Error(), "at most 25000 entries: continue as new") {
 			t.Errorf("25,001 entries: %v", err)
 		}
-		if _, err := run(saga, 1001); err == nil || !strings.Contains(err.Error(), "at most 1000 compensations") || undone.Load() != 1000 {
-			t.Errorf("1,001 compensations: %v; %d have run", err, undone.Load())
+		if n, err := run(saga, 1001); n != 1001 || err != nil || undone.Load() != 0 { // more than one page
+			t.Errorf("1,001 compensations: %d, %v; %d have run", n, err, undone.Load())
 		}
 	})
 }

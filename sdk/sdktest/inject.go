@@ -66,11 +66,16 @@ type placeKey struct{}
 func (h *harness) inject(ctx context.Context, host string, where place, next replay.StepFunc) ([]byte, error) {
 	p := h.script.plan
 	where.lastAttempt = sdk.LastAttempt(ctx)
-	f := p.reach(where)
+	where.atMostOnce = linked.Attempts.AtMostOnce(ctx)
 	run := func(ctx context.Context) ([]byte, error) {
-		p.noteRun(work{path: where.path, task: sdk.Info(ctx).Task, key: sdk.Key(ctx)})
+		p.noteRun(workOf(ctx, where))
 		return next(context.WithValue(ctx, placeKey{}, where))
 	}
+	// The attempts of one drain share a point, or each of them would multiply the schedules of Depth.
+	if aim, ok := h.drains.resume(workOf(ctx, where)); ok {
+		return h.drain(ctx, aim, run)
+	}
+	f := p.reach(where)
 	switch {
 	case f.kind == "fail" || f.kind == "redrive":
 		p.noteEffect(f)
@@ -79,6 +84,8 @@ func (h *harness) inject(ctx context.Context, host string, where place, next rep
 		return nil, context.Cause(ctx)
 	case f.kind == "stall":
 		return h.stall(ctx, host, f, run)
+	case f.kind == "drain":
+		return h.drain(ctx, firstDrainAim(f), run)
 	}
 	out, err := run(ctx)
 	switch {
@@ -94,6 +101,11 @@ func (h *harness) inject(ctx context.Context, host string, where place, next rep
 		return nil, h.loseResponse(ctx, f)
 	}
 	return out, err
+}
+
+// workOf identifies a handler or step across its attempts.
+func workOf(ctx context.Context, where place) work {
+	return work{path: where.path, task: sdk.Info(ctx).Task, key: sdk.Key(ctx)}
 }
 
 // stall takes an attempt's lease, and calls run only after the job has gone on without it.

@@ -12,7 +12,7 @@ import (
 // them.
 var (
 	basicKinds = []string{"crash", "retry", "fail", "cancel", "cancel-before", "redrive"}
-	extraKinds = []string{"stall", "lost-response", "lost-ack"} // only with Thorough
+	extraKinds = []string{"stall", "lost-response", "lost-ack", "drain"} // only with Thorough
 	faultKinds = slices.Concat(basicKinds, extraKinds)
 )
 
@@ -23,6 +23,7 @@ type place struct {
 	submission  bool // by a handler
 	pure        bool // has no effect of its own, like the body of a function
 	lastAttempt bool
+	atMostOnce  bool
 }
 
 // origin says what has started a job or one of its ancestors.
@@ -35,7 +36,7 @@ type origin struct {
 // suits reports whether a check can be expected to pass under a fault. It gets only the error of
 // the job under test, so it cannot tell that a job which a handler has submitted was made to fail.
 func (p place) suits(kind string) bool {
-	if p.submitted == "" || p.submission {
+	if p.submitted == "" || p.submission || kind == "drain" { // a drain fails no job
 		return true
 	}
 	losesWorker := kind == "crash" || kind == "stall"
@@ -56,6 +57,8 @@ func (p place) admits(kind string) bool {
 		return !p.pure && !p.compensation && !p.lastAttempt
 	case "lost-ack":
 		return false
+	case "drain":
+		return !p.pure && !p.atMostOnce
 	}
 	// A compensation that fails for good needs an operator, which no check could accept.
 	return !p.compensation
@@ -87,6 +90,7 @@ type plan struct {
 	redrive   bool
 	runs      map[work]int
 	effective []fault
+	gaps      []string // for the verdict
 	// stalledInSaga is the path of a stalled attempt that a compensation may overtake, or "".
 	stalledInSaga string
 }
@@ -135,6 +139,13 @@ func (p *plan) noteEffect(f fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.effective = append(p.effective, f)
+}
+
+// noteGap records what a fault could not test in the step with that path.
+func (p *plan) noteGap(path, what string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.gaps = append(p.gaps, itemNumber.ReplaceAllString(path, "")+" "+what)
 }
 
 func (p *plan) noteStallInSaga(path string) {

@@ -210,6 +210,7 @@ type harness struct {
 	late      atomic.Int64  // faults in progress, such as disconnected workers
 	stalled   atomic.Int64  // attempts with a stall that have not returned
 	aiming    atomic.Int64  // faults that wait for a backoff, which must not be skipped
+	drains    drains
 
 	// Owned by the watchdog while it runs.
 	served  map[string]bool

@@ -53,9 +53,10 @@ func (h *harness) awaitFollowUps(ctx context.Context) (unfinished []string) {
 		limit += lastStart.Sub(began)
 	}
 	maxActivity := h.activitySoFar() + 2*maxFollowUpAttempts
-	for len(unfinished) > 0 && time.Since(began) < limit && h.activitySoFar() < maxActivity {
-		waited := time.Since(began)
-		time.Sleep(min(max(p.poll, waited/4), limit-waited))
+	// A job that finishes in time without faults must not be given up on because drains restart it.
+	left := func() time.Duration { return limit + h.drains.timeLost() - time.Since(began) }
+	for len(unfinished) > 0 && left() > 0 && h.activitySoFar() < maxActivity {
+		time.Sleep(min(max(p.poll, time.Since(began)/4), left()))
 		unfinished, _ = h.runningJobs(ctx)
 	}
 	return unfinished

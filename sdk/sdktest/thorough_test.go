@@ -99,7 +99,7 @@ func TestThorough_WorksInRealTime(t *testing.T) {
 	testrun.Slow(t)
 	var log string
 	wantFound(t, "subscription/trial:stall", subscription, statusStore(0), sdktest.RealTime(), sdktest.LogTo(&log))
-	wantLogged(t, log, true, `subscription/trial .* stall lost-response\n`)
+	wantLogged(t, log, true, `subscription/trial .* stall lost-response drain\n`)
 }
 
 func TestThorough_FindsARefundThatNeedsTheResult(t *testing.T) {
@@ -160,8 +160,13 @@ func TestThorough_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
 func TestExplore_AcceptsAHandlerThatSubmitsAJob(t *testing.T) {
 	explore := func(mailOptions []sdk.TaskOption, keyed bool, opts ...sdktest.Option) *sdktest.Counterexample {
 		mail := sdk.Declare[int, int]("mail", mailOptions...)
+		submit := []sdk.SubmitOption{sdk.JobKey("mail")}
+		if mailOptions != nil {
+			// An at-most-once mail is rightly lost if it is dispatched to the worker that pay:crash cuts off.
+			submit = append(submit, sdk.RunIn(2*time.Minute))
+		}
 		pay := func(ctx context.Context, _ int) (int, error) {
-			_, err := mail.Submit(ctx, sdk.ClientOf(ctx), 0, sdk.JobKey("mail"))
+			_, err := mail.Submit(ctx, sdk.ClientOf(ctx), 0, submit...)
 			return 0, err
 		}
 		return sdktest.TryExplore(t, kitPay, 0, func() sdktest.Scenario[int] {
@@ -213,7 +218,7 @@ func TestThorough_AimsAtEachItemOfAMap(t *testing.T) {
 	sdktest.Explore(t, flow, []int{1, 2, 3}, func() sdktest.Scenario[[]int] {
 		return sdktest.Scenario[[]int]{Check: func([]int, error) error { return nil }}
 	}, sdktest.Fake(kitPay, attemptNumber), sdktest.Thorough(), skipBasicFaults, sdktest.LogTo(&log))
-	wantLogged(t, log, true, "under 6 schedules of faults; skipped")
+	wantLogged(t, log, true, "under 6 schedules of faults; 3 more had a fault without effect; skipped")
 }
 
 func TestThorough_GivesUpOnEndlessJobs(t *testing.T) {
@@ -360,7 +365,7 @@ func TestExplore_WarnsOfAFailingFollowUpAndAnUnknownStep(t *testing.T) {
 		return 0, err
 	})
 	mail := sdktest.Fake(kitMail, func(context.Context, int) (int, error) { return 0, sdk.Permanent(errors.New("no")) })
-	skip := sdktest.SkipFaults("stall", "lost-response", "lost-ack", "pay:fail", "typo:fail")
+	skip := sdktest.SkipFaults("stall", "lost-response", "lost-ack", "drain", "pay:fail", "typo:fail")
 	sdktest.Explore(t, kitPay, 0, anyOutcome, pay, mail, sdktest.Thorough(), skipBasicFaults, skip, sdktest.LogTo(&log))
 	wantLogged(t, log, true, "passed under.*the job kit.mail fails without any fault", "names the step typo")
 	wantLogged(t, log, false, "names the step pay")

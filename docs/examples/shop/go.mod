@@ -3,13 +3,13 @@ module github.com/fanfold/fanfold/docs/examples/shop
 go 1.26.0
 
 require (
+	connectrpc.com/connect v1.21.1
 	github.com/fanfold/fanfold v0.0.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
 )
 
 require (
-	connectrpc.com/connect v1.21.1 // indirect
 	connectrpc.com/grpchealth v1.5.0 // indirect
 	connectrpc.com/grpcreflect v1.3.1 // indirect
 	github.com/DataDog/zstd v1.5.7 // indirect

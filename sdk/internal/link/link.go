@@ -3,8 +3,8 @@
 //
 //	Interface    Implementation         Callers
 //	[Clients]    sdk/internal_link.go   outbox, embedded, sdktest, snapshot
-//	[Workers]    sdk/internal_link.go   embedded, sdktest
-//	[Attempts]   sdk/internal_link.go   data
+//	[Workers]    sdk/internal_link.go   data, embedded, sdktest
+//	[Attempts]   sdk/internal_link.go   data, outbox, sdktest
 //	[Functions]  sdk/function_link.go   durable, sdktest
 //	[Data]       sdk/data/input_submitter.go  sdk
 //

@@ -6,7 +6,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Workers controls the workers of packages embedded and sdktest.
+// Workers controls the workers of packages embedded and sdktest, and the tasks of package data.
 type Workers[Client, Worker, Registrable any] interface {
 	// Supervise puts the future workers of a client under a supervisor, and gives them labels.
 	Supervise(c Client, s Supervisor[Worker], labels map[string]string)
@@ -19,6 +19,9 @@ type Workers[Client, Worker, Registrable any] interface {
 	Context(ctx context.Context, w Worker, task *apiv1.Assignment) context.Context
 	// Tasks lists the tasks of a unit, so that they can be registered one by one.
 	Tasks(unit Registrable) []Task[Registrable]
+	// Wrap makes a new *sdk.Task call around for each attempt. run decodes the input, calls the
+	// handler and encodes its result.
+	Wrap(task Registrable, around func(ctx context.Context, run func(context.Context) error) error)
 }
 
 // Supervisor runs a worker by calling run.

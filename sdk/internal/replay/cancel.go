@@ -77,7 +77,7 @@ func (x *Execution) settleCalls(fails bool) {
 	var canceled, dropped []*Entry
 	for _, e := range x.entries {
 		switch {
-		case e.kind != kindCall || e.copied || e.call.given():
+		case e.kind != kindCall || (e.copied && !e.kept) || e.call.given():
 		case fails && !e.call.isPlain: // the compensation of the job covers it
 		case e.call.canceled:
 			canceled = append(canceled, e)

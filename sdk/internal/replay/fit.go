@@ -83,7 +83,7 @@ func (x *Execution) passOverNext(instead string) {
 // firstUnmet returns the first recorded entry that the function has not met, or nil.
 func (x *Execution) firstUnmet() *Entry {
 	for ; x.metBefore < len(x.entries); x.metBefore++ {
-		if e := x.entries[x.metBefore]; !e.met {
+		if e := x.entries[x.metBefore]; !e.met && !e.skippable {
 			return e
 		}
 	}

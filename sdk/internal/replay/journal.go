@@ -61,6 +61,9 @@ type Entry struct {
 	copied  bool   // from another job, whose inputs need not be those of this one
 	delayMS *int64 // nil if the node does not tell
 
+	kept      bool // it is copied only in that a repair has changed the function's input since
+	skippable bool // it follows a failure that a repair has removed, so the function may never reach it
+
 	question []byte // the ID of a question
 
 	met      bool // the function has reached it
@@ -94,6 +97,8 @@ type journal struct {
 	// which changed code has inserted during a replay.
 	ordered uint64 // the number of the last entry that is not added
 	cursor  uint64 // the number of the last such entry that the function has met
+	// skippableCursor is like cursor for the skippable entries, which keep their order among themselves.
+	skippableCursor uint64
 	// begun is a step that has run after the last entry without being recorded, until a strict function
 	// reaches it. It counts as one more entry, because it may have had its effect.
 	begun *apiv1.JournalEntry
@@ -122,7 +127,7 @@ func (j *journal) add(e *Entry) {
 	if e.kind == kindCall {
 		j.running = append(j.running, e.number)
 	}
-	if !e.added {
+	if !e.added && !e.skippable {
 		j.ordered = e.number
 	}
 }
@@ -135,9 +140,10 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 	for _, m := range all {
 		if m.Number == x.written+1 {
 			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
-				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, question: m.Question, Job: m.Job})
+				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, question: m.Question, Job: m.Job,
+				kept: m.Kept, skippable: m.Skippable})
 			x.written++
-			if m.Kind == kindCompensation && !m.Copied {
+			if m.Kind == kindCompensation && (!m.Copied || m.Kept) {
 				x.undoBytes += m.Size
 			}
 		}

@@ -60,11 +60,13 @@ func (x *Execution) meet(e *Entry, kind string) {
 	switch {
 	case e.kind != kind:
 		x.mismatch(kind, e, "it was recorded as a %s", e.kind)
-	case !e.added && e.number < x.cursor:
-		later := x.entries[x.cursor-1]
-		x.mismatch(kind, e, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
+	case e.skippable:
+		x.checkOrder(e, x.skippableCursor)
+		x.skippableCursor = e.number
 	case !e.added:
-		if i := slices.IndexFunc(x.entries[x.cursor:e.number-1], func(e *Entry) bool { return !e.added && !e.met }); i >= 0 {
+		x.checkOrder(e, x.cursor)
+		isMissed := func(e *Entry) bool { return !e.added && !e.met && !e.skippable }
+		if i := slices.IndexFunc(x.entries[x.cursor:e.number-1], isMissed); i >= 0 {
 			x.passOver(x.entries[int(x.cursor)+i], fmt.Sprintf("has %s %s", kind, e.identity))
 		}
 		x.cursor = e.number
@@ -75,6 +77,14 @@ func (x *Execution) meet(e *Entry, kind string) {
 	x.seen = nil
 	x.host().TakeReplies()
 	x.host().SetReplaying(x.cursor < x.ordered)
+}
+
+// checkOrder does not return if the function has reached e after the later entry at cursor.
+func (x *Execution) checkOrder(e *Entry, cursor uint64) {
+	if e.number < cursor {
+		later := x.entries[cursor-1]
+		x.mismatch(e.kind, e, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
+	}
 }
 
 // begin is called when the function reaches a step or call. If compensations were registered ahead

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/dbcommit"
 )
 
 // StepFunc runs a step and encodes its result.
@@ -47,6 +48,8 @@ type RunningStep struct {
 	retry       []byte // see StepOptions
 	Pure        bool   // likewise
 	question    []byte // likewise
+
+	Commits dbcommit.Lazy // its transactions in package outbox
 }
 
 // MaxAttempts returns the limit of the step's own retry policy, or 0 if it has none. s may be nil.
@@ -150,12 +153,19 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 		x.halt(Outcome{Suspended: true})
 	}
 	x.PublishViews()
-	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now(), opts.Retry, opts.Pure, opts.Question}
+	step := &RunningStep{
+		identity: id, run: x.run, number: uint64(len(x.entries)) + 1, started: time.Now(),
+		retry: opts.Retry, Pure: opts.Pure, question: opts.Question,
+	}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
 	if x.halted.Load() { // one of the step's goroutines was stopped, so the result lacks its work
 		runtime.Goexit()
 	}
 	err = x.host().EndOutput(err)
+	// A function that could catch this error might make the change again, in another step.
+	if conflict := step.Commits.Peek().Conflict(); conflict != nil {
+		x.Fail(&MisuseError{fmt.Sprintf("step %s: %v", id, conflict)})
+	}
 	r := &apiv1.JournalRecord{Kind: kindStep, TookMs: max(time.Since(step.started).Milliseconds(), 1)}
 	if err == nil {
 		// The function gets the decoded result now too, so that it sees what a replay will see.
@@ -166,6 +176,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 	} else {
 		x.stopIfCanceled() // the error is most likely the cancellation's
 		f := x.host().Describe(err)
+		step.Commits.Peek().Mark(f)
 		r.Error = f.Error
 		if !f.Permanent || f.Discard || f.Snooze || f.RateLimitedMs > 0 {
 			r.Retry = opts.Retry
