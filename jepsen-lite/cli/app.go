@@ -2,10 +2,12 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
 )
@@ -22,14 +25,15 @@ const maxAppWorkers = 100
 func appCommand(prefix []string) *cobra.Command {
 	app := new(sandbox.Application)
 	c := sandbox.Config{App: app}
+	var shrinks bool
 	cmd := &cobra.Command{
 		Use:   "app --worker COMMAND [--load COMMAND] [--check COMMAND]",
 		Short: "Chaos-test your own application", Args: noCommand,
 		Long: `Runs three nodes and several copies of your worker, and kills, freezes and redeploys both. It
-repeats, moves, stalls and kills each task and step, and withholds the acknowledgment of a
-submission. The verdict says what was covered, and what happened to the jobs that a failed check
-names. The commands are run by sh. They find the cluster in FANFOLD_ADDR, and share the empty
-directory FANFOLD_CHAOS_DIR.`,
+repeats, moves, stalls, drains and kills each task and step, and withholds the answer to a
+submission and to a signal. A pass says what was covered. A failure says what happened to the jobs
+that the check names, and prints the command that shrinks it to one kind of fault. The commands are
+run by sh. They find the cluster in FANFOLD_ADDR, and share the empty directory FANFOLD_CHAOS_DIR.`,
 		Example: "  fanfold chaos app --worker './shop worker' --load './shop load' --check './shop audit'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
@@ -40,8 +44,18 @@ directory FANFOLD_CHAOS_DIR.`,
 			case app.Time <= 0 || app.Settle < 0:
 				return &Error{CodeUsage, errors.New("--time must be positive, and --settle must not be negative")}
 			}
+			kinds, err := appfault.Parse(app.Nemeses)
+			if err != nil {
+				return &Error{CodeUsage, err}
+			}
 			c.Seed = cmp.Or(c.Seed, 1+rand.Uint64N(1<<32))
+			// A shrink chooses its own faults and durations.
+			common := fmt.Sprintf("%s app%s --seed %d", use(prefix), givenFlags(cmd, "nemesis", "time"), c.Seed)
+			if shrinks {
+				return shrinkFailure(cmd, c, prefix, kinds, common)
+			}
 			app.Again = fmt.Sprintf("%s app%s --seed %d", use(prefix), givenFlags(cmd), c.Seed)
+			app.Shrink = common + " --shrink"
 			return testApplication(cmd, c, prefix)
 		},
 	}
@@ -54,6 +68,10 @@ directory FANFOLD_CHAOS_DIR.`,
 	f.DurationVar(&app.Settle, "settle", 2*time.Minute, "time allowed for jobs to finish after the faults")
 	f.BoolVar(&app.AllowFailed, "allow-failed", false, "pass even if jobs have failed")
 	f.BoolVar(&app.AllowUnfinished, "allow-unfinished", false, "pass even if jobs have not finished")
+	f.StringSliceVar(&app.Nemeses, "nemesis", nil,
+		"comma-separated faults to inject, or none (default: all; see the list command)")
+	f.BoolVar(&shrinks, "shrink", false,
+		"find the kind of fault that makes the test fail, in short runs with one kind each; those of --nemesis first")
 	f.Uint64Var(&c.Seed, "seed", 0, "random seed of the faults (0: random, and printed)")
 	f.StringVar(&c.Dir, "dir", "", "directory for the run's artifacts (default: a new temporary directory)")
 	return cmd
@@ -64,6 +82,9 @@ func noCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
+	if _, err := appfault.Parse(args[:1]); err == nil && cmd.Flags().Changed("nemesis") {
+		return fmt.Errorf("unexpected argument %q: separate the faults of --nemesis by commas", args[0])
+	}
 	if cmd.Flags().Changed("worker") {
 		return fmt.Errorf("unexpected argument %q: put each command in quotes, as in --worker './shop worker'", args[0])
 	}
@@ -71,11 +92,16 @@ func noCommand(cmd *cobra.Command, args []string) error {
 		args[0], shellQuote(strings.Join(args, " ")))
 }
 
-// givenFlags returns the flags that repeat a run, quoted for a shell.
-func givenFlags(cmd *cobra.Command) (text string) {
+// givenFlags returns the flags that repeat a run, quoted for a shell, without some of them.
+func givenFlags(cmd *cobra.Command, without ...string) (text string) {
+	without = append(without, "seed", "dir", "shrink")
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && f.Name != "seed" && f.Name != "dir" {
-			text += fmt.Sprintf(" --%s=%s", f.Name, shellQuote(f.Value.String()))
+		value := f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			value = strings.Join(list.GetSlice(), ",")
+		}
+		if f.Changed && !slices.Contains(without, f.Name) {
+			text += fmt.Sprintf(" --%s=%s", f.Name, shellQuote(value))
 		}
 	})
 	return text
@@ -83,31 +109,40 @@ func givenFlags(cmd *cobra.Command) (text string) {
 
 func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
-func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) error {
+// runApplication returns the verdict of one run in c.Dir, which exists.
+func runApplication(ctx context.Context, c sandbox.Config, prefix []string) (*report.Run, error) {
 	executable, err := os.Executable()
-	if err == nil {
-		c.Dir, err = runDir(c.Dir)
-	}
 	if err == nil {
 		c.Addresses, err = child.Ports(2 * 3)
 	}
 	if err != nil {
-		return &Error{CodeFailed, err}
+		return nil, &Error{CodeFailed, err}
 	}
 	c.App.Inspect = "fanfold dev --nodes 3 --data " + shellQuote(c.Dir)
 	c.Command = append([]string{executable}, prefix...)
-	c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
 	c.Ready = func(api []string) { c.Note("FANFOLD_ADDR=%s\nDashboard: http://%s/", strings.Join(api, ","), api[0]) }
-	found, err := sandbox.Run(cmd.Context(), c)
+	found, err := sandbox.Run(ctx, c)
 	if err != nil {
-		return &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
+		return nil, &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
 	}
-	report.PrintVerdict(cmd.OutOrStdout(), *found.Verdict, c.Dir)
-	switch report.Conclude(*found.Verdict).Result {
+	return found.Verdict, nil
+}
+
+func testApplication(cmd *cobra.Command, c sandbox.Config, prefix []string) (err error) {
+	if c.Dir, err = runDir(c.Dir); err != nil {
+		return &Error{CodeFailed, err}
+	}
+	c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
+	verdict, err := runApplication(cmd.Context(), c, prefix)
+	if err != nil {
+		return err
+	}
+	report.PrintVerdict(cmd.OutOrStdout(), *verdict, c.Dir)
+	switch report.Conclude(*verdict).Result {
 	case report.Failed:
 		return &Error{CodeViolated, fmt.Errorf("the test has failed; the evidence is in %s", c.Dir)}
 	case report.Inconclusive:
-		return &Error{CodeInvalid, errors.New("the run is inconclusive: " + strings.Join(found.Verdict.Invalid, "; "))}
+		return &Error{CodeInvalid, errors.New("the run is inconclusive: " + strings.Join(verdict.Invalid, "; "))}
 	}
 	return nil
 }

@@ -9,12 +9,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
@@ -78,6 +80,9 @@ func runCommand(prefix []string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run", Short: "Run one workload under the given faults (nemeses)", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if slices.Equal(c.Nemeses, []string{appfault.None}) {
+				c.Nemeses = nil
+			}
 			if done, err := inNamespace(cmd.Context(), c.Nemeses); done {
 				return err
 			}
@@ -191,6 +196,10 @@ func listCommand() *cobra.Command {
 			if hidden > 0 {
 				fmt.Fprintf(w, "\n%d more faults need Go and a checkout of Fanfold, and are listed there.\n",
 					hidden)
+			}
+			fmt.Fprintln(w, "\nFaults of the app command (--nemesis):")
+			for _, info := range appfault.All {
+				fmt.Fprintf(w, "  %-18s %s\n", info.Kind, info.About)
 			}
 		},
 	}

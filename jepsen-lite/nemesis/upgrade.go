@@ -16,7 +16,7 @@ import (
 
 // older lists the commits to upgrade from: one for each earlier cluster version (docs/formats.md).
 var older = []string{
-	"9d9adf1", "053bf33", "5f62c72", "98b4efe", "6d46925", "ea29e96", "7236bd8", "541f3c9e", "0a328aab",
+	"9d9adf1", "053bf33", "5f62c72", "98b4efe", "6d46925", "ea29e96", "7236bd8", "541f3c9e", "0a328aab", "91878987",
 }
 
 // Releases returns the commits to upgrade from, oldest first.

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
@@ -60,13 +62,16 @@ func Conclude(r Run) Conclusion {
 		c.Result, c.Sentence = Inconclusive, strings.Join(r.Invalid, "; ")
 	default:
 		c.Result, c.Sentence = Passed, fmt.Sprintf("none of the %d rules that this run checked was violated", checked)
-		if program, _, _ := strings.Cut(r.Again, " run --workload "); len(r.Faults) == 0 {
+		if r.Jobs != nil && slices.Contains(r.Nemeses, appfault.None) {
+			c.Sentence += ", but NO FAULT WAS INJECTED"
+		}
+		if program, _, _ := strings.Cut(r.Again, " run --workload "); len(r.Faults) == 0 && r.Jobs == nil {
 			c.Sentence += fmt.Sprintf(", but NO FAULT WAS INJECTED; to test failover, use `%s run --workload %s --nemesis kill-leader,kill-worker`",
 				program, r.Workload)
 		}
 		c.NotTried = "Not tried: your own code (use `fanfold chaos app`)."
 		if r.Jobs != nil {
-			c.NotTried = "Not tried: errors of your services and cancellation (use sdktest.Explore), " +
+			c.NotTried = "Not tried: errors of your services and canceled jobs (use sdktest.Explore), " +
 				"and state in local files."
 		}
 	}
@@ -88,6 +93,9 @@ func Conclude(r Run) Conclusion {
 		repeated,
 	}
 	if r.Jobs != nil {
+		if len(r.Faults) == 0 {
+			c.Figures[0].Detail = "of processes; those aimed at steps are in the coverage"
+		}
 		c.Figures = append(c.Figures[:2], r.Jobs...)
 	}
 	return c
@@ -107,9 +115,12 @@ func firstMessage(v evidence.Verdict, x *story.Explanation) string {
 // screen. dir has the run's files.
 func PrintVerdict(w io.Writer, r Run, dir string) {
 	c := Conclude(r)
+	if r.Jobs != nil && c.Result == Failed {
+		printFailure(w, r, c, dir)
+		return
+	}
 	printCoverage(w, r.Coverage)
 	printViolations(w, r.Verdicts)
-	printStory(w, r.Story)
 	fmt.Fprintf(w, "\n%s: %s", strings.ToUpper(c.Result), c.Sentence)
 	if len(r.Untested) > 0 {
 		fmt.Fprintln(w, ". GAPS:")

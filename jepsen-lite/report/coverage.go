@@ -25,6 +25,7 @@ type coverageCell struct {
 
 var coverageColumns = []coverage.Column{
 	coverage.Ran, coverage.Repeated, coverage.Moved, coverage.Stalled, coverage.Killed, coverage.Held,
+	coverage.Drained, coverage.KilledAfter,
 }
 
 func coverageLines(rows []*coverage.Row) (lines []coverageLine) {

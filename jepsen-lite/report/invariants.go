@@ -71,10 +71,14 @@ func violated(verdicts []evidence.Verdict) (all []evidence.Verdict) {
 // printViolations writes a sentence for each violated rule, with its cases.
 func printViolations(w io.Writer, verdicts []evidence.Verdict) {
 	for _, v := range violated(verdicts) {
-		sentence := v.Violation()
-		fmt.Fprintf(w, "\n%s%s:\n", strings.ToUpper(sentence[:1]), sentence[1:])
+		fmt.Fprintf(w, "\n%s\n", violationHeading(v))
 		printCases(w, v, "    ")
 	}
+}
+
+func violationHeading(v evidence.Verdict) string {
+	sentence := v.Violation()
+	return strings.ToUpper(sentence[:1]) + sentence[1:] + ":"
 }
 
 func printCases(w io.Writer, v evidence.Verdict, indent string) {

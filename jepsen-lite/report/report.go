@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
@@ -48,16 +49,19 @@ type Run struct {
 	Inspect    string             // the command that reopens the cluster
 	Story      *story.Explanation // nil unless the application has failed
 	Histories  []story.History    // of all jobs that met a fault
+	Effective  []appfault.Kind    // the selected faults that took effect
+	Shrink     string             // the command that shrinks the failure; "" if there is nothing to shrink
 }
 
 //go:embed page.html
 var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
-	"seconds": seconds,
-	"plural":  plural,
-	"job":     describeJob,
-	"join":    func(list []string) string { return strings.Join(list, ", ") },
+	"seconds":   seconds,
+	"plural":    plural,
+	"job":       describeJob,
+	"replayFix": func() string { return story.ReplayFix },
+	"join":      func(list []string) string { return strings.Join(list, ", ") },
 	"dash": func(s string) string {
 		if s == "" {
 			return "–"

@@ -3,51 +3,38 @@ package report
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
+
+// maxStoryLines limits the stories in the terminal. Only the first job's may be longer.
+const maxStoryLines = 8
 
 // printStory writes what the faults did to the jobs that a failed run names. x may be nil.
 func printStory(w io.Writer, x *story.Explanation) {
 	if x == nil {
 		return
 	}
-	if len(x.Named) > 0 {
-		fmt.Fprintln(w, "\nWhat happened to these jobs (a fault that a job met is not necessarily the cause):")
+	if len(x.Named) == 0 {
+		fmt.Fprintln(w, "\nNo job is named above. If the check prints a job's ID, key or input (\"order 205\"), "+
+			"you see that job's faults.")
+		return
 	}
+	fmt.Fprintln(w, "\nWhat happened to these jobs (a fault that a job met is not necessarily the cause):")
+	printed := 0
 	for _, h := range x.Named {
-		if len(h.Sentences) == 0 {
-			fmt.Fprintf(w, "  %s: no fault touched this job\n", plain(h.Mention))
+		sentences := h.Sentences
+		if len(sentences) == 0 {
+			sentences = []string{x.Untouched}
 		}
-		for _, sentence := range h.Sentences {
+		printed += len(sentences) + 1
+		if printed > maxStoryLines && h.ID != x.Named[0].ID {
+			return
+		}
+		for _, sentence := range sentences {
 			fmt.Fprintf(w, "  %s: %s\n", plain(h.Mention), plain(sentence))
 		}
 		fmt.Fprintf(w, "    (%s)\n", describeJob(h.Job))
-	}
-	if len(x.Named) == 1 && len(x.Named[0].Sentences) > 2 {
-		fmt.Fprintln(w, "  The first jobs of a run meet every fault. If the check prints several wrong jobs, "+
-			"you see which fault they share.")
-	}
-	if len(x.ByTask) > 0 && len(x.Named) == 0 {
-		fmt.Fprintln(w, "\nNo job is named above. If the check prints a job's ID, key or input (\"order 205\"), "+
-			"you see that job's faults.")
-	}
-	if len(x.ByTask) > 0 {
-		fmt.Fprintln(w, "\nThe faults of all jobs, by task:")
-	}
-	for _, line := range x.ByTask {
-		fmt.Fprintf(w, "  %s\n", plain(line))
-	}
-	if len(x.Fixes) > 0 {
-		fmt.Fprintln(w, "\nThe usual fix for each kind of fault:")
-	}
-	for _, fix := range x.Fixes {
-		fault := fix.Fault
-		if len(x.Named) > 1 && fix.Jobs > 0 {
-			fault += fmt.Sprintf(" (%d of these %d jobs)", fix.Jobs, len(x.Named))
-		}
-		printWrapped(w, fault+": "+fix.Text)
 	}
 }
 
@@ -71,18 +58,4 @@ func clip(text string, n int) string {
 		return short + "..."
 	}
 	return text
-}
-
-// printWrapped writes an indented paragraph.
-func printWrapped(w io.Writer, text string) {
-	const width = 110
-	line := " "
-	for word := range strings.FieldsSeq(text) {
-		if len(line)+1+len(word) > width {
-			fmt.Fprintln(w, line)
-			line = "   "
-		}
-		line += " " + word
-	}
-	fmt.Fprintln(w, line)
 }

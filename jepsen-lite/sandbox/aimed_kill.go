@@ -3,6 +3,7 @@ package sandbox
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 )
 
@@ -30,7 +32,7 @@ const (
 	killRecovery = 18 * time.Second
 )
 
-// killer kills workers in the middle of their tasks, when the leader asks for it. Unlike the
+// killer kills workers during or just after their tasks, when the leader asks for it. Unlike the
 // leader, it remembers the kills through a failover. Its results may be read after stop.
 type killer struct {
 	run      *run
@@ -42,16 +44,26 @@ type killer struct {
 
 	kills  []coverage.Kill
 	faults []evidence.Fault
-	latest time.Time
-	err    error // of a restart
+	// The latest kill of each sort. Kills after a success do not delay the others.
+	latestDuring, latestAfter time.Time
+	err                       error // of a restart
+}
+
+// latest returns the time of the latest kill of either sort.
+func (k *killer) latest() time.Time {
+	if k.latestAfter.After(k.latestDuring) {
+		return k.latestAfter
+	}
+	return k.latestDuring
 }
 
 type taskPhase struct {
 	task  string
 	phase int
+	after bool
 }
 
-func phaseOf(q aim.KillRequest) taskPhase { return taskPhase{q.Task, q.Phase} }
+func phaseOf(q aim.KillRequest) taskPhase { return taskPhase{q.Task, q.Phase, q.AfterSuccess} }
 
 type killedStep struct {
 	tries int
@@ -98,11 +110,22 @@ func (k *killer) serve(conn net.Conn) {
 	case q.Missed:
 	case !k.wants(q):
 		respond(aim.KillResponse{Done: true})
-	case q.Phase > 0 && time.Since(k.latest) < extraKillPause:
-	case time.Since(k.latest) >= killPause && k.run.workersMu.TryLock():
+	case k.hasPaused(q) && k.run.workersMu.TryLock():
 		defer k.run.workersMu.Unlock()
 		k.kill(q, respond)
 	}
+}
+
+// hasPaused reports whether enough time has passed for the next kill.
+func (k *killer) hasPaused(q aim.KillRequest) bool {
+	switch {
+	case q.AfterSuccess:
+		competes := k.run.kinds.Has(appfault.Kill) && time.Since(k.latestAfter) < extraKillPause
+		return time.Since(k.latest()) >= killPause && !competes
+	case q.Phase > 0:
+		return time.Since(k.latestDuring) >= extraKillPause
+	}
+	return time.Since(k.latestDuring) >= killPause
 }
 
 // wants reports whether a step still needs a kill, and may have one.
@@ -131,8 +154,8 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 	for _, i := range victims {
 		r.workers[i].signal(signalKill)
 	}
-	k.latest = time.Now()
-	inTime := k.latest.Before(q.Before) // on a busy machine, this process may have had to wait
+	at := time.Now()
+	inTime := at.Before(q.Before) // on a busy machine, this process may have had to wait
 	respond(aim.KillResponse{Killed: sessions, Done: inTime, Identified: identified})
 
 	phase := phaseOf(q)
@@ -143,12 +166,7 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 	k.steps[phase][q.Step] = step
 	step.tries++
 	step.hit = inTime
-	kill := coverage.Kill{Sessions: sessions}
-	if inTime {
-		kill.Fence = q.Fence
-		kill.Sequence = q.Sequence
-	}
-	k.kills = append(k.kills, kill)
+	k.record(q, sessions, at, inTime)
 
 	var names []string
 	for _, i := range victims {
@@ -159,16 +177,40 @@ func (k *killer) kill(q aim.KillRequest, respond func(aim.KillResponse)) {
 		}
 	}
 	row := coverage.Row{Task: q.Task, Step: q.Step}
+	kind := appfault.Kill
+	when := "during"
+	if q.AfterSuccess {
+		kind = appfault.KillAfterSuccess
+		when = "after"
+	}
 	fault := evidence.Fault{
-		Nemesis: killFault, Target: strings.Join(names, ","), Begin: k.latest.Sub(r.start), End: time.Since(r.start),
-		Effect: "restarted after SIGKILL during " + row.Name(),
+		Nemesis: string(kind), Target: strings.Join(names, ","),
+		Begin: at.Sub(r.start), End: time.Since(r.start),
+		Effect: "restarted after SIGKILL " + when + " " + row.Name(),
 	}
 	k.faults = append(k.faults, fault)
 	why := ""
 	if !identified {
 		why = " (all, since the worker's name does not end in its PID)"
 	}
-	r.Note("%6.1fs  %s %s during %q%s", fault.Begin.Seconds(), killFault, fault.Target, row.Name(), why)
+	r.noteFault(fault.Begin, fmt.Sprintf("%s %s %s %q%s", kind, fault.Target, when, row.Name(), why))
+}
+
+// record notes a kill for the pauses and the coverage.
+func (k *killer) record(q aim.KillRequest, sessions []uint64, at time.Time, inTime bool) {
+	if q.AfterSuccess {
+		k.latestAfter = at
+	} else {
+		k.latestDuring = at
+	}
+	kill := coverage.Kill{Sessions: sessions, At: at}
+	if inTime && q.AfterSuccess {
+		kill.After = &[2]string{q.Task, q.Step}
+	} else if inTime {
+		kill.Fence = q.Fence
+		kill.Sequence = q.Sequence
+	}
+	k.kills = append(k.kills, kill)
 }
 
 // trailingPID matches the end of a worker's default name, in every SDK.

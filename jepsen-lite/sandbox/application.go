@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,6 +34,10 @@ type Application struct {
 	AllowFailed, AllowUnfinished bool
 	// Again is the command that repeats the run, and Inspect the one that reopens its cluster.
 	Again, Inspect string
+	// Nemeses has the value of --nemesis; nil selects all faults.
+	Nemeses []string
+	// Shrink is the command that shrinks a failure, without its --nemesis.
+	Shrink string
 }
 
 // commandTimeout limits the check, and the start of the workers, which may have to be compiled.
@@ -44,6 +49,9 @@ const (
 		"a program that calls embedded.Open must also set Config.Connect"
 	hintDelay = 10 * time.Second
 )
+
+// faultsFile lists the faults of processes while they happen.
+const faultsFile = "faults.log"
 
 func (r *run) appDir() string  { return filepath.Join(r.Dir, "app") }
 func (r *run) aimDir() aim.Dir { return aim.Dir(filepath.Join(r.Dir, "aim")) }
@@ -74,23 +82,35 @@ func (r *run) testApplication(ctx context.Context) error {
 	if err := r.loadUnderFaults(ctx); err != nil {
 		return err
 	}
-	r.Note("Waiting for the jobs to finish.")
+	r.Note("Waiting for the jobs to finish, and checking them.")
 	r.aimDir().AwaitStalls(context.WithoutCancel(ctx)) // first, since they may submit jobs
-	settle := max(r.App.Settle, time.Until(r.killer.latest.Add(killRecovery)))
-	for deadline := time.Now().Add(settle); ; {
-		r.settled = time.Now()
-		if !r.hasRunningJobs(ctx) || time.Now().After(deadline) || !wait.Sleep(ctx, 200*time.Millisecond) {
-			break
-		}
+	settle := max(r.App.Settle, time.Until(r.killer.latest().Add(killRecovery)))
+	deadline := time.Now().Add(settle)
+	r.awaitJobs(ctx, deadline)
+	if time.Until(deadline) > 2*flushTime && wait.Sleep(ctx, flushTime) {
+		r.awaitJobs(ctx, deadline) // a schedule may have started another
 	}
 	return errors.Join(r.reviveWorkers(), r.check())
+}
+
+// flushTime lets the workers send what they have buffered. A check that came first would fail at
+// random, and blame a fault.
+const flushTime = time.Second
+
+func (r *run) awaitJobs(ctx context.Context, deadline time.Time) {
+	for {
+		r.settled = time.Now()
+		if !r.hasRunningJobs(ctx) || time.Now().After(deadline) || !wait.Sleep(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
 }
 
 func (r *run) startWorkers(ctx context.Context) error {
 	if err := os.Mkdir(r.appDir(), 0o755); err != nil {
 		return err
 	}
-	r.Note("Starting the workers; their logs are in %s", r.Dir)
+	r.Note("Running the application for %v; its logs and %s are in %s", r.App.Time, faultsFile, r.Dir)
 	starting, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	for i := range r.App.Workers { // in turn, so that only the first compiles or migrates anything
@@ -136,6 +156,12 @@ func (r *run) loadUnderFaults(ctx context.Context) error {
 		return err
 	}
 	defer listener.Close()
+	faults, err := os.Create(filepath.Join(r.Dir, faultsFile))
+	if err != nil {
+		return err
+	}
+	defer faults.Close()
+	r.faultLog = log.New(faults, "", 0)
 	if err := r.aimDir().Start(r.App.Time, listener.Addr().String()); err != nil {
 		return err
 	}
@@ -162,15 +188,17 @@ func (r *run) loadUnderFaults(ctx context.Context) error {
 // exitDelay is how long a load may take to exit after an error.
 const exitDelay = 2 * time.Second
 
-// endLoad stops the load. Giving up on a submission that gets no answer is not a bug.
+// endLoad stops the load. Giving up on a submission or a signal that gets no answer is not a bug.
 func (r *run) endLoad(load *command) {
 	defer load.stop()
 	if load.running() || load.err == nil {
 		return
 	}
-	r.loadGaveUp = slices.ContainsFunc(r.aimDir().Submissions().Lost, func(lost aim.Submission) bool {
+	explainsExit := func(lost aim.Submission) bool {
 		return load.ended.After(lost.Begin) && load.ended.Before(lost.End.Add(exitDelay))
-	})
+	}
+	r.signalGaveUp = slices.ContainsFunc(r.aimDir().Signals().Lost, explainsExit)
+	r.loadGaveUp = r.signalGaveUp || slices.ContainsFunc(r.aimDir().Submissions().Lost, explainsExit)
 	if r.loadGaveUp {
 		r.Note("Warning: while an acknowledgment was withheld, %s", load.failure())
 	} else {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -60,6 +61,10 @@ func (r *run) examine(ctx context.Context, acksFile string) error {
 			r.report.Divergences = append(r.report.Divergences, fmt.Sprintf("the state of node %s differs from a replay of the log", nodes[i].ID))
 		}
 	}
+	if r.App != nil {
+		r.submissions = r.aimDir().Submissions()
+		r.signals = r.aimDir().Signals()
+	}
 	r.report.Repeats = checker.Repeats(replay.Entries)
 	err = r.report.countJobs(string(acks), replay.Entries, func(id fsm.JobID) error {
 		_, _, err := replay.Machine.JobHead(id)
@@ -89,6 +94,8 @@ func (r *run) listUnsuccessful(m *fsm.Machine) error {
 					}
 				}
 				r.report.Failed = append(r.report.Failed, text)
+			case !j.State.Ended() && r.isAbandoned(v, j.ID):
+				r.unsignaled = append(r.unsignaled, j.ID.String())
 			case !j.State.Ended() && (r.settled.IsZero() || j.CreatedMS < r.settled.UnixMilli()):
 				r.report.Unfinished = append(r.report.Unfinished, text+": "+whyUnfinished(v, j.ID))
 			}
@@ -97,6 +104,22 @@ func (r *run) listUnsuccessful(m *fsm.Machine) error {
 			return err
 		}
 	}
+}
+
+// isAbandoned reports whether a job awaits a signal from a sender that may have given up on a lost
+// answer, which is no bug.
+func (r *run) isAbandoned(v *fsm.View, id fsm.JobID) bool {
+	if len(r.signals.Lost) == 0 {
+		return false
+	}
+	chain, err := v.Chain(id, "", nil)
+	if err != nil {
+		return false
+	}
+	cause := chain[len(chain)-1]
+	isReceiver := func(lost aim.Submission) bool { return lost.Job == cause.Job.String() }
+	senderFailed := r.signalGaveUp || slices.ContainsFunc(r.signals.Lost, isReceiver)
+	return senderFailed && cause.Reasons[0].Why == "WAITING" // as `fanfold explain` has it
 }
 
 // whyUnfinished returns the cause that `fanfold explain` shows.

@@ -8,7 +8,9 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
 // maxNames limits the list of one gap. The coverage table has all names.
@@ -27,18 +29,71 @@ func (r *run) whyInconclusive(completions []time.Duration) []string {
 		disturbed += len(r.interrupted) + len(r.submissions.Lost)
 	}
 	switch {
-	case len(faults) == 0:
+	case len(faults) == 0 && !r.kinds.Only:
 		return []string{"no fault was injected: increase --time"}
 	case idleLoad:
 		return []string{"the load submitted no job to the cluster in FANFOLD_ADDR" + advice}
 	case len(completions) == 0 && r.covered.Total(coverage.Ran).Count > 0:
 		return []string{"tasks ran, but none succeeded: see the workers' logs"}
-	case !slices.ContainsFunc(completions, afterFirstFault):
+	case len(faults) > 0 && !slices.ContainsFunc(completions, afterFirstFault):
 		return []string{"no task finished after the first fault" + advice}
-	case disturbed == 0:
+	case len(completions) == 0:
+		return []string{"no task finished" + advice}
+	case !r.kinds.Only && disturbed == 0:
 		return []string{"no task was repeated or stalled" + advice}
+	case len(r.kinds.Kinds) > 0 && len(r.effectiveKinds()) == 0:
+		return []string{"no fault of --nemesis took effect"}
 	}
 	return nil
+}
+
+// effectiveKinds returns the selected kinds of fault that have taken effect.
+func (r *run) effectiveKinds() (kinds []appfault.Kind) {
+	for _, info := range appfault.All {
+		if r.kinds.Has(info.Kind) && r.tookEffect(info.Kind) {
+			kinds = append(kinds, info.Kind)
+		}
+	}
+	return kinds
+}
+
+func (r *run) tookEffect(kind appfault.Kind) bool {
+	for _, c := range aimedColumns {
+		if c.kind == kind && r.covered.Total(c.column).Count > 0 {
+			return true
+		}
+	}
+	happened := func(kind story.Kind) bool {
+		return slices.ContainsFunc(r.covered.Events, func(e story.Event) bool { return e.Kind == kind })
+	}
+	switch kind {
+	case appfault.Stall: // the column has only the late ones
+		return happened(story.Overlap)
+	case appfault.Interruption:
+		return happened(story.Interruption)
+	case appfault.Kill:
+		return r.covered.Total(coverage.Killed).Count > 0
+	case appfault.LostAck:
+		return len(r.submissions.Lost) > 0
+	case appfault.LostSignalAck:
+		return len(r.signals.Lost) > 0
+	}
+	return slices.ContainsFunc(r.evidence.Faults, func(f evidence.Fault) bool {
+		return f.Nemesis == string(kind) && (kind != appfault.FreezeWorker || f.Effect != "")
+	})
+}
+
+// aimedColumns has the faults whose gaps are the rows that they have missed.
+var aimedColumns = []struct {
+	kind   appfault.Kind
+	column coverage.Column
+	gap    string
+}{
+	{appfault.Repeat, coverage.Repeated, "never repeated"},
+	{appfault.Move, coverage.Moved, "never moved"},
+	{appfault.Stall, coverage.Stalled, "never stalled"},
+	{appfault.Drain, coverage.Drained, "never drained"},
+	{appfault.KillAfterSuccess, coverage.KilledAfter, "never killed just after a success"},
 }
 
 // gaps lists what the run has not tested.
@@ -53,15 +108,37 @@ func (r *run) gaps() []string {
 	if r.App.Check == "" {
 		all.add("no --check verified the effects")
 	}
-	for _, column := range []coverage.Column{coverage.Ran, coverage.Repeated, coverage.Moved, coverage.Stalled} {
-		all.addNames("never "+column.Name, r.covered.Missed(column))
+	if leftOut := r.kinds.LeftOut(); len(leftOut) > 0 {
+		all.add("left out by --nemesis: %s", appfault.Join(leftOut, ", "))
 	}
-	r.addKillGaps(&all)
+	all.addNames("never ran", r.covered.Missed(coverage.Ran))
+	r.addAimedGaps(&all)
 	r.addRowGaps(&all)
 	all.addNames("departed from a journal, for which durable.Define would hold the job", r.covered.Departed)
-	r.addSubmissionGaps(&all)
+	if r.kinds.Has(appfault.LostAck) {
+		r.addSubmissionGaps(&all)
+	}
+	if r.kinds.Has(appfault.LostSignalAck) {
+		r.addSignalGaps(&all)
+	}
 	r.addFaultGaps(&all)
 	return all
+}
+
+// addAimedGaps names the steps that a selected fault has missed.
+func (r *run) addAimedGaps(all *gapList) {
+	for _, c := range aimedColumns {
+		gap := c.gap
+		if c.kind == appfault.Drain && r.undrainable {
+			gap += " (only workers of the Go SDK from 0.9 can be)"
+		}
+		if r.kinds.Has(c.kind) {
+			all.addNames(gap, r.covered.Missed(c.column))
+		}
+	}
+	if r.kinds.Has(appfault.Kill) {
+		r.addKillGaps(all)
+	}
 }
 
 // addKillGaps names the steps that were not killed, by the reason.
@@ -124,6 +201,20 @@ func (r *run) addSubmissionGaps(all *gapList) {
 	}
 }
 
+func (r *run) addSignalGaps(all *gapList) {
+	if len(r.signals.Lost) == 0 {
+		if r.covered.Signaled {
+			all.add("no answer to a signal was lost (that needs one after a third of --time, and a moment " +
+				"at which no running task can have sent it)")
+		}
+		return
+	}
+	untested := slices.DeleteFunc(slices.Clone(r.signals.External), r.signals.HasLost)
+	all.addNames("signals that never lost an answer", untested)
+	all.addNames("signals without a key that never timed out (try a 5s deadline)", r.signals.Outwaited)
+	all.addNames("jobs that still await signals after a lost answer", r.unsignaled)
+}
+
 func (r *run) addFaultGaps(all *gapList) {
 	lastRun := r.covered.LastUnscheduled
 	if lastRun.IsZero() {
@@ -140,12 +231,12 @@ func (r *run) addFaultGaps(all *gapList) {
 		all.add("%d of %d process faults came after the work had ended", idle, len(faults))
 	}
 	var missed []string
-	for _, kind := range []string{killFault, deployFault, freezeFault} { // those of nodes test Fanfold
-		tookEffect := func(f evidence.Fault) bool {
-			return f.Nemesis == kind && (f.Nemesis != freezeFault || f.Effect != "")
-		}
-		if !slices.ContainsFunc(faults, tookEffect) {
-			missed = append(missed, kind)
+	// The faults of nodes test Fanfold, so they count only if the user has asked for them.
+	for _, info := range appfault.All {
+		ofWorkers := slices.Contains([]string{killFault, deployFault, freezeFault}, string(info.Kind))
+		matters := ofWorkers || (info.OfNodes && r.kinds.Only)
+		if matters && r.kinds.Has(info.Kind) && !r.tookEffect(info.Kind) {
+			missed = append(missed, string(info.Kind))
 		}
 	}
 	all.addNames("not reached, or too short to take effect", missed)

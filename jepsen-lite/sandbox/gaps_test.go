@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -80,6 +81,24 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 			pay.Held = seen
 			r.covered.Holds = []coverage.Hold{{Task: "pay", Nondeterministic: true}}
 		},
+		gaps + "never drained (only workers of the Go SDK from 0.9 can be): pay": func(r *run, pay *coverage.Row) {
+			pay.Drained = missed
+			r.undrainable = true
+		},
+		gaps + "never killed just after a success: pay": func(_ *run, pay *coverage.Row) { pay.KilledAfter = missed },
+		gaps + "no answer to a signal was lost":         func(r *run, _ *coverage.Row) { r.covered.Signaled = true },
+		gaps + "left out by --nemesis: move, stall,": func(r *run, pay *coverage.Row) {
+			r.kinds = appfault.Selection{Only: true, Kinds: []appfault.Kind{appfault.Repeat}}
+			pay.Stalled = missed
+		},
+		"INCONCLUSIVE: no fault of --nemesis took effect": func(r *run, _ *coverage.Row) {
+			r.kinds = appfault.Selection{Only: true, Kinds: []appfault.Kind{appfault.Drain}}
+		},
+		"was violated, but NO FAULT WAS INJECTED": func(r *run, _ *coverage.Row) {
+			r.App.Nemeses = []string{appfault.None}
+			r.kinds = appfault.Selection{Only: true}
+			r.evidence.Faults = nil
+		},
 		gaps + "held for a panic": func(r *run, pay *coverage.Row) {
 			pay.Held = seen
 			r.covered.Holds = []coverage.Hold{{Task: "pay"}}
@@ -91,7 +110,7 @@ func TestVerdict_StatesItsCoverage(t *testing.T) {
 		var out strings.Builder
 		report.PrintVerdict(&out, report.Run{
 			Verdicts: r.verdicts(), Faults: r.allFaults(), Coverage: r.covered.Rows, Untested: r.gaps(),
-			Jobs:    r.figures(),
+			Jobs: r.figures(), Nemeses: r.App.Nemeses,
 			Invalid: r.whyInconclusive([]time.Duration{time.Minute}),
 		}, "")
 		if !strings.Contains(out.String(), want) {

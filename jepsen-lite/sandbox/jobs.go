@@ -3,9 +3,12 @@ package sandbox
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
@@ -16,14 +19,52 @@ const maxInput = 4 << 10
 
 // book returns the run's jobs with the faults that they met.
 func (r *run) book(replay *ledger.Ledger) (*story.Book, error) {
-	var events []story.Event
-	for _, lost := range r.submissions.Lost {
+	events := slices.Concat(
+		lostAnswers(r.submissions, story.LostAck), lostAnswers(r.signals, story.LostSignalAck),
+		r.covered.Events, r.callsInFaults(replay),
+	)
+	jobs, err := listJobs(replay)
+	return story.NewBook(jobs, events), err
+}
+
+// lostAnswers tells of the calls whose answers were withheld. A buffered signal has no job to tell of.
+func lostAnswers(calls aim.Submissions, kind story.Kind) (events []story.Event) {
+	for _, lost := range calls.Lost {
 		if id, err := fsm.ParseJobID(lost.Job); err == nil {
-			events = append(events, story.Event{Job: id, Kind: story.LostAck, Task: lost.Workflow})
+			events = append(events, story.Event{Job: id, Kind: kind, Task: lost.Workflow})
 		}
 	}
-	jobs, err := listJobs(replay)
-	return story.NewBook(jobs, append(events, r.covered.Events...)), err
+	return events
+}
+
+// callsInFaults tells of the submissions and signals that were committed while a node had a fault.
+func (r *run) callsInFaults(replay *ledger.Ledger) (events []story.Event) {
+	// An answer is on its way for a moment before the fault, and a client repeats its call after it.
+	const margin = 500 * time.Millisecond
+	faults := slices.DeleteFunc(slices.Clone(r.evidence.Faults), func(f evidence.Fault) bool {
+		return !appfault.Kind(f.Nemesis).Info().OfNodes
+	})
+	for _, e := range replay.Entries {
+		at := e.AppendedAt.Sub(r.start)
+		during := slices.IndexFunc(faults, func(f evidence.Fault) bool {
+			return at > f.Begin-margin && at < f.End+margin
+		})
+		if e.Result == nil || during < 0 {
+			continue
+		}
+		for i, c := range e.Commands {
+			event := story.Event{Job: e.Result.Answers[i].Job, Task: faults[during].Nemesis}
+			if c.GetSubmitJob() != nil {
+				event.Kind = story.SubmittedInFault
+			} else if c.GetSendSignal() != nil {
+				event.Kind = story.SignaledInFault
+			}
+			if event.Kind != "" && !event.Job.IsZero() {
+				events = append(events, event)
+			}
+		}
+	}
+	return events
 }
 
 // listJobs returns the jobs that the cluster has, and from the log those that it has purged.
@@ -86,9 +127,16 @@ func (r *run) explain(book *story.Book, verdicts []evidence.Verdict) *story.Expl
 		return nil
 	}
 	// The end of the check's output is on the screen, so the jobs there come first.
-	x := book.Explain(r.checkTail+"\n"+r.checkOutput, violations)
-	if slices.ContainsFunc(r.covered.Holds, func(h coverage.Hold) bool { return h.Nondeterministic }) {
-		x.LeadWithReplay()
+	output := r.checkTail + "\n" + r.checkOutput
+	held := slices.ContainsFunc(r.covered.Holds, func(h coverage.Hold) bool { return h.Nondeterministic })
+	if held { // the check mostly finds the held jobs' missing effects, and the screen has room for few stories
+		output = ""
+	}
+	x := book.Explain(output, violations)
+	x.Held = held
+	if r.kinds.IsNone() {
+		x.Untouched = "no fault touched this job"
+		x.Suspects = nil
 	}
 	return x
 }

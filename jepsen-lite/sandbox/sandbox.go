@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
@@ -58,6 +60,8 @@ type run struct {
 	frozen    *command // nil if none is
 	load      *command // nil without Application.Load
 	killer    *killer
+	kinds     appfault.Selection
+	faultLog  *log.Logger // a line for each fault, which would push a failure off the screen
 
 	checkRan               bool   // to its end
 	checkOutput, checkTail string // of a check that has failed
@@ -67,7 +71,10 @@ type run struct {
 	interrupted            []string  // at-most-once jobs that a fault has ended, as it must
 	endedEarly             bool      // before Application.Time
 	loadGaveUp             bool      // it has exited on a lost acknowledgment
-	submissions            aim.Submissions
+	signalGaveUp           bool      // and that was a signal's
+	unsignaled             []string  // jobs that still await signals, because their sender lost an answer
+	submissions, signals   aim.Submissions
+	undrainable            bool                       // a worker's SDK lacks the drain
 	obstacles              map[[2]string]aim.Obstacle // by task and step
 	covered                *coverage.Table
 }
@@ -78,6 +85,12 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	acks := filepath.Join(c.Dir, "acknowledged.txt")
 	args := []string{"--" + AcksFlag, acks}
 	if c.App != nil {
+		if r.kinds, err = appfault.Parse(c.App.Nemeses); err != nil {
+			return nil, err
+		}
+		if err := r.aimDir().Select(r.kinds); err != nil {
+			return nil, err
+		}
 		args = append(args, "--"+aim.Flag, string(r.aimDir()))
 		r.warnIfMissing("--load", c.App.Load)
 		r.warnIfMissing("--check", c.App.Check)
@@ -107,7 +120,9 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 	if err := disturb(ctx); err != nil {
 		return nil, err
 	}
-	c.Note("Stopping the nodes and checking their logs.")
+	if c.App == nil {
+		c.Note("Stopping the nodes and checking their logs.")
+	}
 	return &r.report, r.examine(context.WithoutCancel(ctx), acks)
 }
 
@@ -128,6 +143,10 @@ func (r *run) injectFaults(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(kinds) == 0 {
+		r.idle(ctx)
+		return nil
+	}
 	random := rand.New(rand.NewPCG(r.Seed, 0))
 	between := func(least, most time.Duration) time.Duration {
 		return least + time.Duration(random.Int64N(int64(most-least)))
@@ -138,11 +157,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 			slices.Sort(order)
 		}
 		for _, i := range order {
-			if !wait.Sleep(ctx, between(pause, 3*pause)) {
-				return nil
-			}
-			if directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes {
-				r.Note("The log has reached %d MiB, the most that a run can check.", maxLogBytes>>20)
+			if !wait.Sleep(ctx, between(pause, 3*pause)) || r.logIsFull() {
 				return nil
 			}
 			if err := r.inject(ctx, kinds[i], random, between(kinds[i].Least, kinds[i].Most)); err != nil {
@@ -150,6 +165,30 @@ func (r *run) injectFaults(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// idle stands in for injectFaults if no random fault is selected.
+func (r *run) idle(ctx context.Context) {
+	for wait.Sleep(ctx, time.Second) && !r.logIsFull() {
+	}
+}
+
+func (r *run) logIsFull() bool {
+	full := directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes
+	if full {
+		r.Note("The log has reached %d MiB, the most that a run can check.", maxLogBytes>>20)
+	}
+	return full
+}
+
+// noteFault tells of a fault that begins.
+func (r *run) noteFault(at time.Duration, what string) {
+	const format = "%6.1fs  %s"
+	if r.faultLog == nil {
+		r.Note(format, at.Seconds(), what)
+		return
+	}
+	r.faultLog.Printf(format, at.Seconds(), what)
 }
 
 // inject injects and heals one fault, and waits for the cluster to recover. The end of ctx only
@@ -168,7 +207,7 @@ func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Ran
 	}
 	began := time.Now()
 	fault := Fault{At: began.Sub(r.start), Kind: kind.Name, Target: target}
-	r.Note("%6.1fs  %s %s", fault.At.Seconds(), kind.Name, target)
+	r.noteFault(fault.At, kind.Name+" "+target)
 	faulty, healed := context.WithCancel(step)
 	var probing sync.WaitGroup
 	probing.Go(func() { fault.Unavailable = r.longestGap(step, faulty) })

@@ -11,7 +11,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
@@ -22,12 +24,15 @@ func (r *run) judge(replay *ledger.Ledger) error {
 	e := &r.evidence
 	e.Ledger, e.Start, e.Load = replay, r.start, r.report.Duration
 	injector := aim.NewInjector(r.aimDir())
+	drains, refused := r.aimDir().Drains()
+	r.undrainable = refused
 	r.covered = coverage.Count(replay.Entries, coverage.Aimed{
 		Spares:    func(t fsm.TaskRef) bool { return injector.Spares(replay.Machine, t) },
 		Evictions: r.aimDir().Evictions(),
 		Kills:     r.killer.kills,
+		Drains:    drains,
+		Stops:     r.stops(),
 	})
-	r.submissions = r.aimDir().Submissions()
 	r.obstacles = r.aimDir().Obstacles()
 	r.observeFreezes()
 	book, err := r.book(replay)
@@ -45,10 +50,32 @@ func (r *run) judge(replay *ledger.Ledger) error {
 		Unfinished: r.report.Unfinished,
 		Inspect:    r.App.Inspect,
 		Histories:  book.Histories(),
+		Nemeses:    r.App.Nemeses,
+		Effective:  r.effectiveKinds(),
 	}
 	run.Story = r.explain(book, run.Verdicts)
+	run.Shrink = r.shrinkCommand(run.Story)
 	r.report.Verdict = run
 	return report.Write(filepath.Join(r.Dir, "report.html"), *run, e)
+}
+
+// maxSuspects limits the kinds that a shrink is told to try first.
+const maxSuspects = 3
+
+// shrinkCommand returns "" if the application has not failed, or has done so without faults.
+func (r *run) shrinkCommand(x *story.Explanation) string {
+	if x == nil || r.App.Shrink == "" || r.kinds.IsNone() {
+		return ""
+	}
+	// An event can suggest a kind that was not injected: a stall, for example, moves its job.
+	suspects := slices.DeleteFunc(slices.Clone(x.Suspects), func(k appfault.Kind) bool { return !r.kinds.Has(k) })
+	if len(suspects) == 0 {
+		suspects = r.kinds.Kinds
+	}
+	if len(suspects) == 0 {
+		return r.App.Shrink
+	}
+	return r.App.Shrink + " --nemesis " + appfault.Join(suspects[:min(len(suspects), maxSuspects)], ",")
 }
 
 // allFaults adds the aimed kills and the lost acknowledgments to the random faults of processes.
@@ -56,8 +83,16 @@ func (r *run) allFaults() []evidence.Fault {
 	all := slices.Concat(r.evidence.Faults, r.killer.faults)
 	for _, lost := range r.submissions.Lost {
 		all = append(all, evidence.Fault{
-			Nemesis: "lost-ack", Target: lost.Workflow, Begin: lost.Begin.Sub(r.start), End: lost.End.Sub(r.start),
+			Nemesis: string(appfault.LostAck), Target: lost.Workflow,
+			Begin: lost.Begin.Sub(r.start), End: lost.End.Sub(r.start),
 			Effect: "job " + lost.Job + " was stored, and its acknowledgment withheld",
+		})
+	}
+	for _, lost := range r.signals.Lost {
+		all = append(all, evidence.Fault{
+			Nemesis: string(appfault.LostSignalAck), Target: lost.Workflow,
+			Begin: lost.Begin.Sub(r.start), End: lost.End.Sub(r.start),
+			Effect: "the signal was stored, and its acknowledgment withheld",
 		})
 	}
 	slices.SortStableFunc(all, func(a, b evidence.Fault) int { return cmp.Compare(a.Begin, b.Begin) })
@@ -105,6 +140,9 @@ func (r *run) figures() []report.Figure {
 	var withheld []string
 	for _, lost := range r.submissions.Lost {
 		withheld = append(withheld, fmt.Sprintf("job %s of %s", lost.Job, lost.Workflow))
+	}
+	for _, lost := range r.signals.Lost {
+		withheld = append(withheld, "signal "+lost.Workflow)
 	}
 	repeated := r.covered.Total(coverage.Repeated).Count
 	figure := func(label string, n int, detail string, bad bool) report.Figure {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/coverage"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -16,26 +17,39 @@ import (
 const freezeTime = 17 * time.Second
 
 const (
-	killFault   = "kill-worker"
-	deployFault = "deploy"
-	freezeFault = "freeze-worker"
+	killFault   = string(appfault.KillWorker)
+	deployFault = string(appfault.Deploy)
+	freezeFault = string(appfault.FreezeWorker)
 )
 
 type healFunc = func(context.Context) (effect string, err error)
 
-// applicationFaults returns the faults of nodes and workers in the order of the first round, which
-// a short run does not finish.
+// applicationFaults returns the selected faults of nodes and workers in the order of the first round,
+// which a short run does not finish.
 func (r *run) applicationFaults() ([]nemesis.Nemesis, error) {
 	nodes, err := nemesis.Find([]string{"kill-leader", "pause-leader", "rolling-restart", "partition-leader", "kill-one"})
 	if err != nil {
 		return nil, err
 	}
-	return []nemesis.Nemesis{
+	all := []nemesis.Nemesis{
 		nodes[0], {Name: killFault, Least: 300 * time.Millisecond, Most: 2 * time.Second, Strike: r.killWorker},
 		nodes[1], {Name: deployFault, Most: time.Second, Strike: r.deploy},
 		nodes[2], {Name: freezeFault, Least: freezeTime, Most: freezeTime + time.Second, Strike: r.freezeWorker},
 		nodes[3], nodes[4],
-	}, nil
+	}
+	return slices.DeleteFunc(all, func(n nemesis.Nemesis) bool { return !r.kinds.Has(appfault.Kind(n.Name)) }), nil
+}
+
+// stops returns the random faults that have stopped workers.
+func (r *run) stops() (all []coverage.Stop) {
+	for _, f := range r.evidence.Faults {
+		if f.Nemesis == killFault || f.Nemesis == deployFault {
+			all = append(all, coverage.Stop{
+				Deploy: f.Nemesis == deployFault, Begin: r.start.Add(f.Begin), End: r.start.Add(f.End),
+			})
+		}
+	}
+	return all
 }
 
 func (r *run) restartWorker(i int) error {

@@ -45,13 +45,14 @@ load() {
 check() {
 	start_replica
 	while read -r title _; do
-		until mails "Accepted: $title" || accept "$title"; do sleep 0.2; done
+		until mails "Accepted: $title" >/dev/null || accept "$title"; do sleep 0.2; done
 	done <"$dir/submitted"
 	while read -r title id; do
-		request -u ann:secret "$url/articles/$id/progress" | grep 'data: Accepted'
+		progress=$(request -u ann:secret "$url/articles/$id/progress")
+		echo "$progress" | grep -q 'data: Accepted' || { echo "the page of job $id shows $progress" && exit 1; }
 		for subject in "Review: $title" "Accepted: $title"; do
 			count=$(mails "$subject" | wc -l)
-			[ "$count" -eq 1 ] || { echo "$count messages have the subject $subject" && exit 1; }
+			[ "$count" -eq 1 ] || { echo "job $id has $count messages with the subject $subject" && exit 1; }
 		done
 	done <"$dir/submitted"
 }

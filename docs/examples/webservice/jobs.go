@@ -47,7 +47,10 @@ func (s *service) review(ctx context.Context, a Article) (string, error) {
 	}
 	return durable.Step(ctx, "notify", func(ctx context.Context) (string, error) {
 		text := outcome + " on " + time.Now().UTC().Format(time.DateOnly)
-		a.show(ctx, text)
+		// No later status replaces this one, so the step runs again unless it is published.
+		if err := Progress.Publish(ctx, Status{Author: a.Author, Text: text}); err != nil {
+			return "", err
+		}
 		_, err := s.mail.send(sdk.Key(ctx), a.Author, outcome+": "+a.Title, text)
 		return text, err
 	})
@@ -69,7 +72,7 @@ func (a Article) check(ctx context.Context) (words int, err error) {
 }
 
 func (a Article) show(ctx context.Context, text string) {
-	_ = Progress.Publish(ctx, Status{Author: a.Author, Text: text}) // not worth failing the job for
+	_ = Progress.Publish(ctx, Status{Author: a.Author, Text: text}) // a later status replaces a lost one
 }
 
 func (s *service) ask(ctx context.Context, a Article, words int) *durable.Question[bool] {

@@ -15,7 +15,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -53,9 +55,12 @@ type run struct {
 
 type workerKey struct{}
 
-func newWorld(t *testing.T, p plan) *world {
+// newWorld injects only the given kinds, if there are any.
+func newWorld(t *testing.T, p plan, only ...appfault.Kind) *world {
 	ports := must(child.Ports(2))
-	w := &world{Injector: NewInjector(Dir(t.TempDir())), t: t, address: ports[0], runs: map[string][]run{}}
+	dir := Dir(t.TempDir())
+	must(0, dir.Select(appfault.Selection{Only: only != nil, Kinds: only}))
+	w := &world{Injector: NewInjector(dir), t: t, address: ports[0], runs: map[string][]run{}}
 	w.draw = func(int) int { return 1 }
 	must(0, w.dir.write(p))
 	w.node = must(cluster.Open(cluster.Config{
@@ -188,6 +193,20 @@ func TestTasksThatMustNotRepeat_AreSpared(t *testing.T) {
 	w.finish(once)
 	if runs := w.finish(limited); len(runs["once"]) != 1 || len(runs["limited"]) != 1 {
 		t.Errorf("runs: %+v", runs)
+	}
+}
+
+func TestNone_InjectsNoFault(t *testing.T) {
+	w := newWorld(t, losing(), []appfault.Kind{}...)
+	task := w.task("task")
+	job := must(task.Submit(t.Context(), w.client, 0))
+	if w.DropLease(w.node.Machine(), fsm.TaskRef{Job: must(fsm.ParseJobID(job.ID()))}, "") {
+		t.Error("a result is dropped")
+	}
+	w.startWorkers(task)
+	must(job.Await(t.Context()))
+	if runs := w.finish(task)["task"]; len(runs) != 2 {
+		t.Errorf("got %d runs of two jobs, want 2", len(runs))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
@@ -19,8 +20,11 @@ import (
 type Dir string
 
 const (
-	planFile        = "plan.json" // exists while faults other than repeats are wanted
+	planFile        = "plan.json"  // exists while faults other than repeats are wanted
+	kindsFile       = "kinds.json" // a node reads it when it starts
 	submissionsFile = "submissions.jsonl"
+	signalsFile     = "signals.jsonl"
+	drainsFile      = "drains.jsonl"
 	evictionsFile   = "evictions.jsonl"
 	obstaclesFile   = "obstacles.jsonl"
 	stallsDir       = "stalls" // an empty file for each stalled attempt
@@ -35,6 +39,30 @@ type plan struct {
 }
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
+
+// Select limits the faults to some kinds. Call it before the nodes start, because they repeat tasks
+// even without a plan.
+func (d Dir) Select(kinds appfault.Selection) error {
+	if err := os.MkdirAll(string(d), 0o755); err != nil {
+		return err
+	}
+	doc, err := json.Marshal(kinds)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(d.path(kindsFile), doc, 0o644)
+}
+
+// selection is that of all kinds, unless Select was called.
+func (d Dir) selection() (kinds appfault.Selection) {
+	if d == "" {
+		return kinds
+	}
+	if doc, err := os.ReadFile(d.path(kindsFile)); err == nil {
+		_ = json.Unmarshal(doc, &kinds) // Select has written all of it
+	}
+	return kinds
+}
 
 // Start turns the faults on for a run of the given length. A lost acknowledgment can block or end
 // the load, so they take up at most a third of the run, and neither its first third nor its end.
@@ -91,15 +119,17 @@ func (d Dir) stallFile(f fsm.Fence) string { return filepath.Join(d.path(stallsD
 func (d Dir) markStall(f fsm.Fence)   { _ = os.WriteFile(d.stallFile(f), nil, 0o644) }
 func (d Dir) unmarkStall(f fsm.Fence) { _ = os.Remove(d.stallFile(f)) }
 
-// Submission is a job whose acknowledgment was withheld. Without Job, it records an external workflow.
+// Submission is a job whose acknowledgment was withheld. Without Begin, it records an external
+// workflow. For a signal, Workflow is the signal's name, and Job its receiver if it has one.
 type Submission struct {
 	Workflow, Job string
 	Begin, End    time.Time
+	SDKKey        string // of a signal, if the SDK has made it up
 	// Outwaited marks a second record: the caller had no key, and never saw an error.
 	Outwaited bool
 }
 
-// Submissions is what the nodes have recorded about submissions.
+// Submissions is what the nodes have recorded about submissions, or about signals.
 type Submissions struct {
 	Lost      []Submission
 	External  []string // the workflows that were submitted while no handler ran
@@ -112,12 +142,17 @@ func (s Submissions) HasLost(workflow string) bool {
 }
 
 // Submissions reads the records of all nodes.
-func (d Dir) Submissions() (all Submissions) {
-	for _, s := range readLines[Submission](d, submissionsFile) {
+func (d Dir) Submissions() Submissions { return d.submissionsIn(submissionsFile) }
+
+// Signals is Submissions for signals.
+func (d Dir) Signals() Submissions { return d.submissionsIn(signalsFile) }
+
+func (d Dir) submissionsIn(file string) (all Submissions) {
+	for _, s := range readLines[Submission](d, file) {
 		switch {
 		case s.Outwaited:
 			all.Outwaited = append(all.Outwaited, s.Workflow)
-		case s.Job != "":
+		case !s.Begin.IsZero():
 			all.Lost = append(all.Lost, s)
 		case !slices.Contains(all.External, s.Workflow):
 			all.External = append(all.External, s.Workflow)
@@ -126,7 +161,7 @@ func (d Dir) Submissions() (all Submissions) {
 	return all
 }
 
-func (d Dir) record(s Submission) (ok bool) { return d.appendLine(submissionsFile, s) }
+func (d Dir) record(file string, s Submission) (ok bool) { return d.appendLine(file, s) }
 
 // eviction records why an attempt has lost its lease. A stall gets a record at each of its stages,
 // because another fault may end it early.

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -30,6 +31,19 @@ const (
 // rotation is the order of the faults at a point. A stall is first, because it also moves the job.
 var rotation = []fault{
 	lateStall, move, overlappingStall, interruption, longStall, interruption, lateStall, overlappingStall,
+}
+
+// rotationOf returns the part of the rotation that is selected.
+func rotationOf(kinds appfault.Selection) []fault {
+	return slices.DeleteFunc(slices.Clone(rotation), func(f fault) bool {
+		switch f {
+		case move:
+			return !kinds.Has(appfault.Move)
+		case interruption:
+			return !kinds.Has(appfault.Interruption)
+		}
+		return !kinds.Has(appfault.Stall)
+	})
 }
 
 // write is a journal write after which its function continues.
@@ -90,6 +104,8 @@ func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Str
 	box := outbox{Injector: in, machine: m, stream: to, plan: p, active: active, starting: map[*running]bool{}}
 	if active {
 		box.killIfDue()
+		box.killAfterSuccess(o)
+		box.sendDrains(o)
 		if o.Grants, err = box.disturbGrants(ctx, o.Grants); err != nil {
 			return err
 		}
@@ -105,7 +121,7 @@ func (in *Injector) Outgoing(ctx context.Context, m *fsm.Machine, to *engine.Str
 	return nil
 }
 
-// scheduleWakeUp has Outgoing called again when one of the worker's stalls or kills may be due.
+// scheduleWakeUp has Outgoing called again when one of the worker's faults may be due.
 func (b outbox) scheduleWakeUp() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -114,7 +130,7 @@ func (b outbox) scheduleWakeUp() {
 	if timer := b.wakeUps[session]; timer != nil {
 		timer.Stop()
 	}
-	wait, pending := b.nextKill()
+	wait, pending := b.nextInStep()
 	if !b.active {
 		wait, pending = stallTick, false
 	}
@@ -142,7 +158,7 @@ func (b outbox) evict(ctx context.Context, fence fsm.Fence, task fsm.TaskRef) (v
 // several faults and most jobs get few.
 func (b outbox) choose(task fsm.TaskRef, entry string) fault {
 	step := b.stepOf(b.machine, task)
-	if step == nil || spares(step) {
+	if step == nil || spares(step) || len(b.rotation) == 0 {
 		return noFault
 	}
 	b.mu.Lock()
@@ -157,7 +173,7 @@ func (b outbox) choose(task fsm.TaskRef, entry string) fault {
 	}
 	t.evicted = time.Now()
 	t.evictions++
-	kind := rotation[(t.evictions-1)%len(rotation)]
+	kind := b.rotation[(t.evictions-1)%len(b.rotation)]
 	if kind == interruption {
 		remember(b.interrupted, task, true)
 	}
@@ -176,7 +192,7 @@ func (b outbox) disturbGrants(ctx context.Context, grants []fsm.Grant) (kept []f
 		items := fsm.EachGrant([]fsm.Grant{g})
 		first := items[:1]
 		stalls := kind != move && b.mayStall(&g) && b.loadInput(&first[0])
-		if !stalls && b.hasMoved(&g) {
+		if !stalls && (b.hasMoved(&g) || !b.kinds.Has(appfault.Move)) {
 			b.started(g.Fence, g.Task, start{g.Kind, lastEntry(&g)}, 0)
 			kept = append(kept, g)
 			continue
@@ -276,6 +292,9 @@ func (b outbox) chooseAck(fence fsm.Fence, sequence uint64, answer fsm.Answer) (
 	leases, _, _ := v.Leases(b.stream.Session()) // after an error, there are none
 	i := slices.IndexFunc(leases, func(g fsm.Grant) bool { return g.Fence == fence })
 	if i < 0 {
+		return noFault, nil
+	}
+	if !b.kinds.Has(appfault.Move) && !b.mayStall(&leases[i]) { // the fault would become a move
 		return noFault, nil
 	}
 	return kind, &leases[i]

@@ -1,5 +1,5 @@
-// Package aim injects the faults of `fanfold chaos app` that are aimed at one step or submission,
-// which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
+// Package aim injects the faults of `fanfold chaos app` that are aimed at one step, submission or
+// signal, which killing processes at random rarely hits. It runs in the nodes, so it works with every SDK.
 //
 // Each fault is one that a slow network or a frozen or crashed process can cause. None counts as an
 // attempt.
@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 )
 
 // Flag is the flag of the node command that names the [Dir].
@@ -34,8 +35,10 @@ const (
 
 // Injector is the faults of one node. It implements api.Faults.
 type Injector struct {
-	dir  Dir
-	draw func(n int) int // a random number below n
+	dir      Dir
+	kinds    appfault.Selection
+	rotation []fault         // of the selected kinds
+	draw     func(n int) int // a random number below n
 
 	mu          sync.Mutex // guards what follows
 	tallies     map[string]map[point]*tally
@@ -55,12 +58,32 @@ type Injector struct {
 	disturbed map[fsm.TaskRef]bool      // until the next grant
 	streams   map[uint64]*engine.Stream // the latest of each session
 	refused   time.Time                 // when a kill last had to wait
+
+	// For kills after a success; see kill_after.go.
+	successes    map[fsm.Fence]success // until they are acknowledged
+	refusedAfter time.Time
+
+	// For drains; see drain.go.
+	drainable map[uint64]bool // by session
+	toDrain   map[fsm.Fence]*running
+	drained   map[fsm.TaskRef]bool // until the next step starts
+
+	// For signals; see signal.go.
+	signaled      map[string]bool // jobs
+	skippedSignal time.Time       // when a signal was first passed over, because it was not its job's first
+
+	// For signals beside long tasks; see long_tasks.go.
+	longTasks map[string]bool       // those that were seen in a step beyond longStep
+	sightings map[string]*sightings // by signal
 }
 
 // NewInjector returns an injector that follows the plan in dir.
 func NewInjector(dir Dir) *Injector {
+	kinds := dir.selection()
 	return &Injector{
 		dir:         dir,
+		kinds:       kinds,
+		rotation:    rotationOf(kinds),
 		draw:        rand.IntN,
 		tallies:     map[string]map[point]*tally{},
 		graphs:      map[string]*dag.Graph{},
@@ -76,6 +99,13 @@ func NewInjector(dir Dir) *Injector {
 		doomed:      map[fsm.Fence]*running{},
 		streams:     map[uint64]*engine.Stream{},
 		disturbed:   map[fsm.TaskRef]bool{},
+		successes:   map[fsm.Fence]success{},
+		drainable:   map[uint64]bool{},
+		toDrain:     map[fsm.Fence]*running{},
+		drained:     map[fsm.TaskRef]bool{},
+		signaled:    map[string]bool{},
+		longTasks:   map[string]bool{},
+		sightings:   map[string]*sightings{},
 	}
 }
 
@@ -116,11 +146,14 @@ func (in *Injector) tallyOf(m *fsm.Machine, task string, at point) *tally {
 // that their handlers run twice.
 func (in *Injector) DropLease(m *fsm.Machine, task fsm.TaskRef, entry string) bool {
 	step := in.stepOf(m, task)
-	if step == nil || spares(step) {
+	if step == nil || spares(step) || !in.kinds.Has(appfault.Repeat) {
 		return false
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	if in.drained[task] { // a repeat would finish the work that the drain has left undone
+		return false
+	}
 	t := in.tallyOf(m, step.Task, point{step.Name, entry})
 	t.results++
 	drops := t.results == 1 || in.draw(repeatOneIn) == 0

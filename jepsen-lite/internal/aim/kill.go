@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/story"
 )
 
@@ -37,12 +37,7 @@ const (
 	releaseDelay = 200 * time.Millisecond
 	// maxKillDelay limits the wait for the middle of a long step, or of one that has never finished.
 	maxKillDelay = 5 * time.Second
-	// A step's duration comes from its latest runs. One run is enough if it was as long as longSample,
-	// since a cold start then matters little.
-	minSamples  = 7
-	maxSamples  = 15
-	longSample  = 500 * time.Millisecond
-	killTimeout = time.Second
+	killTimeout  = time.Second
 	// minUnsafe tells a lasting obstacle from a task that happens to have crashed before.
 	minUnsafe = 3
 	// refusalPause spares the leader a scan of all leases for each attempt.
@@ -53,6 +48,8 @@ const (
 type KillRequest struct {
 	Task, Step string // Step is "" unless the task is a function
 	Phase      int    // 0 for the middle of the step
+	// AfterSuccess asks for a kill after the step's success was committed. Phase then counts such kills.
+	AfterSuccess bool
 	// Missed reports that the attempt's result was on its way when its worker was killed. Such a
 	// request has no further fields.
 	Missed bool
@@ -103,31 +100,6 @@ func (d Dir) Obstacles() map[[2]string]Obstacle {
 	return all
 }
 
-// start is a place at which a worker starts a step: a task, and its latest journal entry.
-type start struct{ task, entry string }
-
-// target is the step that follows a start.
-type target struct {
-	step     string
-	samples  []time.Duration
-	armed    bool     // an attempt is waiting for its kill
-	phase    int      // of the next kill
-	obstacle Obstacle // the latest that was recorded
-	unsafe   int      // kills that a fragile task has prevented
-}
-
-// duration returns how long the step takes, or 0 if that is not known yet.
-func (t *target) duration() time.Duration {
-	if len(t.samples) == 0 || (len(t.samples) < minSamples && slices.Min(t.samples) < longSample) {
-		return 0
-	}
-	// A busy machine only adds to the measure, and a kill after the last effect would show nothing.
-	// So take the shortest run, apart from those that are so short that they have skipped the work.
-	sorted := slices.Sorted(slices.Values(t.samples))
-	i, _ := slices.BinarySearch(sorted, sorted[(len(sorted)-1)/2]/2)
-	return sorted[i]
-}
-
 // window returns the times after a step's start between which its next kill is due. Both are 0 if
 // it gets none.
 func (t *target) window() (from, until time.Duration) {
@@ -146,58 +118,26 @@ func (t *target) window() (from, until time.Duration) {
 	return from, from + time.Duration(phaseLength*float64(length))
 }
 
-// running is a step that a worker has been told to start.
-type running struct {
-	*target
-	task     string
-	function bool
-	session  uint64
-	sequence uint64
-	since    time.Time
-	// If it is in Injector.doomed, its kill is due between these times after since.
-	delay, latest time.Duration
-	killed        *KillRequest // nil unless its worker was killed for it
+// killComesFirst reports whether a step waits for its first kill, which no other fault may displace.
+// That is not so while short samples are being collected, or if the kill keeps being unsafe.
+func (in *Injector) killComesFirst(t *target) bool {
+	_, until := t.window()
+	sampling := len(t.samples) > 0 && t.duration() == 0
+	possible := until > 0 && !sampling && t.unsafe < minUnsafe
+	return in.kinds.Has(appfault.Kill) && t.phase == 0 && possible
 }
 
-// started notes that the outbox tells its worker to start a step.
-func (b outbox) started(fence fsm.Fence, task fsm.TaskRef, at start, sequence uint64) {
-	step := b.stepOf(b.machine, task)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	// After another fault, the step may find its work done. Killing it then would show nothing.
-	repeats := b.disturbed[task]
-	delete(b.disturbed, task)
-	if step == nil || spares(step) || repeats || b.plan.Killer == "" {
+// armKill chooses an attempt for the step's next kill, if one is due. Precondition: mu is held.
+func (b outbox) armKill(fence fsm.Fence, r *running) {
+	if b.plan.Killer == "" || !b.kinds.Has(appfault.Kill) {
 		return
 	}
-	if b.targets[at] == nil {
-		remember(b.targets, at, new(target))
-	}
-	r := &running{
-		target: b.targets[at], task: at.task, function: step.Function(),
-		session: b.stream.Session(), sequence: sequence, since: time.Now(),
-	}
-	if r.phase >= len(phases) {
-		return
-	}
-	remember(b.running, fence, r)
-	b.starting[r] = true
 	r.delay, r.latest = r.window()
 	if r.latest == 0 && r.phase == 0 {
 		b.noteObstacle(r, TooShort)
 	} else if r.latest > 0 && !r.armed {
 		r.armed = true
 		b.doomed[fence] = r
-	}
-}
-
-// startClocks is called when the outbox is about to be sent. The faults of other tasks in it may
-// have delayed it by several commits.
-func (b outbox) startClocks() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for r := range b.starting {
-		r.since = time.Now()
 	}
 }
 
@@ -209,30 +149,6 @@ func (in *Injector) noteObstacle(r *running, obstacle Obstacle) {
 	}
 }
 
-// reported notes that an attempt's step has ended. Precondition: mu is held.
-func (in *Injector) reported(fence fsm.Fence, c *fsmpb.Command) {
-	r := in.running[fence]
-	if r == nil {
-		return
-	}
-	delete(in.running, fence)
-	in.disarm(fence)
-	if r.killed != nil {
-		in.missed(r)
-		return
-	}
-	succeeded := c.GetCompleteTask() != nil && !r.function
-	for _, record := range c.GetWriteJournal().GetRecords() {
-		if record.Kind == kindStep && record.Error == nil && !succeeded {
-			r.step = record.Name
-			succeeded = true
-		}
-	}
-	if succeeded {
-		r.samples = append(r.samples[max(0, len(r.samples)-maxSamples+1):], time.Since(r.since))
-	}
-}
-
 // missed has a kill tried again, because the step had ended. Precondition: mu is held.
 func (in *Injector) missed(r *running) {
 	q := r.killed
@@ -240,26 +156,12 @@ func (in *Injector) missed(r *running) {
 	go in.askKiller(KillRequest{Task: q.Task, Step: q.Step, Phase: q.Phase, Missed: true})
 }
 
-var kindStep = uint32(fsm.ParseJournalEntryKind("step"))
-
 // disarm lets another attempt take the place of one. Precondition: mu is held.
 func (in *Injector) disarm(fence fsm.Fence) {
 	if r := in.doomed[fence]; r != nil {
 		r.armed = false
 		delete(in.doomed, fence)
 	}
-}
-
-// nextKill returns the time until the worker's next kill. Precondition: mu is held.
-func (b outbox) nextKill() (wait time.Duration, pending bool) {
-	wait = maxKillDelay
-	for _, r := range b.doomed {
-		if r.session == b.stream.Session() {
-			wait = min(wait, time.Until(r.since.Add(r.delay)))
-			pending = true
-		}
-	}
-	return wait, pending
 }
 
 // dueKill returns an attempt of the worker that is in the middle of its step, or nil.
@@ -296,9 +198,7 @@ func (b outbox) killIfDue() {
 		request.Sessions = sessions
 		response = b.askKiller(request)
 	}
-	for _, session := range response.Killed {
-		b.releaseKilled(session, response.Identified)
-	}
+	b.cleanUpAfter(response)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if response.Done {
@@ -318,6 +218,15 @@ func (b outbox) killIfDue() {
 	if b.running[request.Fence] != r { // its result has arrived in the meantime
 		b.missed(r)
 	}
+}
+
+// cleanUpAfter releases the tasks of the workers that were killed, and forgets their stalls.
+func (b outbox) cleanUpAfter(response KillResponse) {
+	for _, session := range response.Killed {
+		b.releaseKilled(session, response.Identified)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for fence, s := range b.stalls {
 		if slices.Contains(response.Killed, s.session) {
 			b.endStall(fence)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -30,7 +31,7 @@ func (in *Injector) Submitted(
 	ctx context.Context, m *fsm.Machine, req *apiv1.SubmitJobsRequest, res *apiv1.SubmitJobsResponse,
 ) error {
 	p, active := in.dir.plan()
-	if !active {
+	if !active || !in.kinds.Has(appfault.LostAck) {
 		return nil
 	}
 	past := in.dir.Submissions()
@@ -38,7 +39,7 @@ func (in *Injector) Submitted(
 	for i, job := range req.Jobs {
 		for _, lost := range past.Lost {
 			if lost.Job == job.Id {
-				return in.withhold(ctx, job, lost)
+				return in.withhold(ctx, submissionsFile, lost, job.Key != "")
 			}
 		}
 		created := res.Results[i].Error == nil && !res.Results[i].Existing
@@ -51,14 +52,15 @@ func (in *Injector) Submitted(
 		if !external && in.runsStalled() {
 			continue
 		}
-		if !external && len(past.External) < maxWorkflows && len(runningAttempts(m, res)) == 0 {
-			in.dir.record(Submission{Workflow: workflow})
+		senders := runningAttempts(m, res)
+		if !external && len(past.External) < maxWorkflows && len(senders) == 0 {
+			in.dir.record(submissionsFile, Submission{Workflow: workflow})
 		}
 		lost := Submission{Workflow: workflow, Job: res.Results[i].Id, Begin: time.Now()}
 		lost.End = lost.Begin.Add(p.Withhold)
 		candidate := p.allows(lost, past) && in.consider(workflow)
-		if candidate && outlasts(ctx, m, suspects(m, res, external)) && in.claim(p, lost) {
-			return in.withhold(ctx, job, lost)
+		if candidate && outlasts(ctx, m, suspects(senders, external)) && in.claim(submissionsFile, p, lost) {
+			return in.withhold(ctx, submissionsFile, lost, job.Key != "")
 		}
 	}
 	return nil
@@ -66,8 +68,8 @@ func (in *Injector) Submitted(
 
 // suspects returns the running attempts that may have made a submission. For a workflow that the
 // load is known to submit, only those count that a mistake would harm.
-func suspects(m *fsm.Machine, res *apiv1.SubmitJobsResponse, external bool) []fsm.Grant {
-	return slices.DeleteFunc(runningAttempts(m, res), func(g fsm.Grant) bool { return external && !fragile(&g) })
+func suspects(running []fsm.Grant, external bool) []fsm.Grant {
+	return slices.DeleteFunc(running, func(g fsm.Grant) bool { return external && !fragile(&g) })
 }
 
 // allows permits one lost acknowledgment at a time.
@@ -77,10 +79,10 @@ func (p plan) allows(lost Submission, past Submissions) bool {
 	return inTime && !overlaps && len(past.Lost) < p.MaxLost
 }
 
-func (in *Injector) claim(p plan, lost Submission) bool {
+func (in *Injector) claim(file string, p plan, lost Submission) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return p.allows(lost, in.dir.Submissions()) && in.dir.record(lost)
+	return p.allows(lost, in.dir.submissionsIn(file)) && in.dir.record(file, lost)
 }
 
 func (in *Injector) workflowOf(job *apiv1.Job) string {
@@ -100,7 +102,7 @@ func (in *Injector) consider(workflow string) bool {
 	return true
 }
 
-func (in *Injector) withhold(ctx context.Context, job *apiv1.Job, lost Submission) error {
+func (in *Injector) withhold(ctx context.Context, file string, lost Submission, hasKey bool) error {
 	for time.Now().Before(lost.End) {
 		if _, active := in.dir.plan(); !active {
 			break
@@ -109,9 +111,9 @@ func (in *Injector) withhold(ctx context.Context, job *apiv1.Job, lost Submissio
 			return engine.ErrOutcomeUnknown
 		}
 	}
-	if job.Key == "" && !slices.Contains(in.dir.Submissions().Outwaited, lost.Workflow) {
+	if !hasKey && !slices.Contains(in.dir.submissionsIn(file).Outwaited, lost.Workflow) {
 		lost.Outwaited = true
-		in.dir.record(lost)
+		in.dir.record(file, lost)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 var (
 	fanfold = flag.String("fanfold", "", "the absolute path of the binary to test")
 	pairs   = flag.Int("pairs", 0, "test only this many applications, which change daily (0: all)")
+	seeds   = flag.Int("seeds", 3, "how many seeds each bug is tried with; one may miss it")
 )
 
 const python = "parcel"
@@ -51,17 +53,19 @@ func testPair(t *testing.T, name string) {
 	t.Parallel()
 	var found atomic.Int32
 	t.Cleanup(func() {
-		t.Logf("%s: found with %d of 3 seeds", name, found.Load())
-		if found.Load() < 2 {
+		t.Logf("%s: found with %d of %d seeds", name, found.Load(), *seeds)
+		if int(found.Load()) < max(1, *seeds-1) {
 			t.Fail()
 		}
 	})
-	for seed := 1; seed <= 3; seed++ {
+	for seed := 1; seed <= *seeds; seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			t.Parallel()
 			if output, code := chaosApp(t, name, "buggy", seed); code == 1 && isFound(name, output) {
-				found.Add(1)
 				wantExplained(t, name, output)
+				if found.Add(1) == 1 {
+					wantShrunk(t, name, output)
+				}
 			}
 		})
 	}
@@ -100,7 +104,44 @@ var causes = map[string]string{
 	"race":     stalled("coupon"),
 	"refund":   ranTwice("refund"),
 	"lock":     "its worker was killed (or frozen )?during `import`",
+	"mailing":  "a drain was sent to cancel the context of `mailing`, which still returned a result",
+	"buffer":   "its worker was killed .* after the success of `track`",
+	"wallet":   "the answer to the sender was withheld|it received a signal during",
 	python:     stalled("pack"),
+}
+
+// fixes has the words of the usual fixes that repair each bug.
+var fixes = map[string]string{
+	"effect":   "sdk.Key",
+	"order":    "the order of a map",
+	"memory":   "Pass values between steps",
+	"resubmit": "sdk.JobKey",
+	"lease":    "sdk.Fence",
+	"handoff":  "Pass values between steps",
+	"enqueue":  "sdk.Key",
+	"race":     "sdk.Key",
+	"refund":   "sdk.Key",
+	"lock":     "wait while it is taken|do not skip or reject the rest because the first write or a lock exists",
+	"mailing":  "must return an error",
+	"buffer":   "flush buffers",
+	"wallet":   "sdk.SignalKey",
+	python:     "make the write conditional",
+}
+
+var shrinkCommand = regexp.MustCompile(`\nshrink: +fanfold (.*)`)
+
+// wantShrunk runs the command that a failure has printed, as a user would.
+func wantShrunk(t *testing.T, name string, failure []byte) {
+	arguments := shrinkCommand.FindSubmatch(failure)
+	if arguments == nil {
+		t.Fatal("the failure prints no command that shrinks it")
+	}
+	output, code := execute(t, "sh", "-c", `"$0" `+string(arguments[1])+` --dir "$1"`, *fanfold, t.TempDir())
+	_, fix, _ := strings.Cut(string(output), "\nusual fix:")
+	fix = strings.Join(strings.Fields(fix), " ")
+	if code != 1 || !regexp.MustCompile(fixes[name]).MatchString(fix) {
+		t.Errorf("got the exit code %d and the fix %q, want 1 and a fix that matches %q", code, fix, fixes[name])
+	}
 }
 
 func ranTwice(step string) string { return "(result of|attempt ran|during|gave up) .*`" + step + "`" }
@@ -112,8 +153,12 @@ func wantExplained(t *testing.T, name string, output []byte) {
 	if want := fmt.Sprintf(`\n  %s: .*(%s)`, job, causes[name]); !regexp.MustCompile(want).Match(output) {
 		t.Errorf("the output does not match %q", want)
 	}
-	if name == "order" && !bytes.Contains(output, []byte("kind of fault:\n  replay")) {
-		t.Error("the first fix is not that for a replay")
+	if name == "order" && !bytes.Contains(output, []byte("\nusual fix: After any fault")) {
+		t.Error("the output lacks the fix for a replay")
+	}
+	const screen = 33
+	if lines := bytes.Count(output, []byte("\n")); lines > screen {
+		t.Errorf("got %d lines, want at most %d", lines, screen)
 	}
 }
 
@@ -122,8 +167,12 @@ func chaosApp(t *testing.T, name, variant string, seed int) (output []byte, code
 	if name == python {
 		program = fmt.Sprintf("python3 parcel.py %s ", variant)
 	}
-	cmd := exec.CommandContext(t.Context(), *fanfold, "chaos", "app", "--seed", strconv.Itoa(seed),
+	return execute(t, *fanfold, "chaos", "app", "--seed", strconv.Itoa(seed),
 		"--worker", program+"worker", "--load", program+"load", "--check", program+"check", "--dir", t.TempDir())
+}
+
+func execute(t *testing.T, program string, args ...string) (output []byte, code int) {
+	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Env = append(os.Environ(),
 		"APPBANK="+os.Args[0], "PYTHONPATH=../../../sdk/python", "PYTHONDONTWRITEBYTECODE=1")
 	output, err := cmd.CombinedOutput()

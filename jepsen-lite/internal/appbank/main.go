@@ -24,6 +24,9 @@ type application struct {
 	submit func(context.Context, *sdk.Client, int, ...sdk.SubmitOption) (*sdk.Job[int], error)
 	noKey  bool // submissions have no idempotency key
 	audit  func(effects) error
+	// These may be nil.
+	follow func(_ *sdk.Client, order int) // what the load does after a submission
+	around func(work func() error) error  // the worker
 }
 
 // applications build an application with the named bug, or with none for "".
@@ -38,6 +41,9 @@ var applications = map[string]func(bug string) application{
 	"race":     coupon,
 	"refund":   booking,
 	"lock":     importer,
+	"mailing":  mailing,
+	"buffer":   buffer,
+	"wallet":   wallet,
 }
 
 func main() {
@@ -69,6 +75,9 @@ func run(args []string) error {
 	case "worker":
 		worker := sdk.NewWorker(client, sdk.WorkerConfig{})
 		worker.Register(app.units...)
+		if app.around != nil {
+			return app.around(func() error { return worker.Run(ctx) })
+		}
 		return worker.Run(ctx)
 	case "load":
 		return app.load(ctx, client)
@@ -81,8 +90,9 @@ func run(args []string) error {
 // load submits five orders a second, each until it is acknowledged.
 func (a application) load(ctx context.Context, client *sdk.Client) error {
 	for order := 1; ctx.Err() == nil; order++ {
-		for err := a.try(client, order); err != nil; err = a.try(client, order) {
-			log.Print(err)
+		untilAnswered(func(ctx context.Context) error { return a.try(ctx, client, order) })
+		if a.follow != nil {
+			a.follow(client, order)
 		}
 		if err := record(order, effect{Kind: "submitted"}); err != nil {
 			return err
@@ -92,9 +102,20 @@ func (a application) load(ctx context.Context, client *sdk.Client) error {
 	return nil
 }
 
-func (a application) try(client *sdk.Client, order int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
+// untilAnswered repeats a call, as a web server's client would after five seconds.
+func untilAnswered(call func(context.Context) error) {
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		err := call(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		log.Print(err)
+	}
+}
+
+func (a application) try(ctx context.Context, client *sdk.Client, order int) error {
 	var options []sdk.SubmitOption
 	if !a.noKey {
 		options = append(options, sdk.JobKey(strconv.Itoa(order)))

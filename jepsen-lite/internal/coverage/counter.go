@@ -65,6 +65,8 @@ type session struct {
 	slots          map[string]uint32 // by queue; empty if the queues share them
 	stalled        []*attempt
 	heard          time.Time // its latest report
+	openedAt       time.Time
+	recent         []ending // see noteEnding
 }
 
 // differs reports whether two sessions are known to belong to different workers. One that has lost
@@ -101,6 +103,7 @@ type attempt struct {
 	// A worker may send a message again, which is not another run.
 	sequence uint64
 	reported bool
+	drained  bool // it has reported a step since its drain
 }
 
 func (c *counter) read(e *ledger.Entry) {
@@ -134,14 +137,17 @@ func (c *counter) readAccepted(cmd *fsmpb.Command, answer fsm.Answer) {
 		c.addTasks(k.SubmitJob.Graph)
 	case *fsmpb.Command_SetSchedule:
 		c.addTasks(k.SetSchedule.Graph)
-	case *fsmpb.Command_ReceiveWebhook, *fsmpb.Command_TriggerSchedule, *fsmpb.Command_SendSignal:
+	case *fsmpb.Command_ReceiveWebhook, *fsmpb.Command_TriggerSchedule:
 		c.Requested = true
+	case *fsmpb.Command_SendSignal:
+		c.Requested = true
+		c.Signaled = c.Signaled || k.SendSignal.Sum == 0
 	case *fsmpb.Command_OpenSession:
 		if c.sessions[answer.Session] == nil {
 			ttl := time.Duration(k.OpenSession.TtlMs) * time.Millisecond
 			c.sessions[answer.Session] = &session{
 				ttl: ttl, worker: k.OpenSession.Worker, opened: c.entry.Index, leases: map[fsm.Fence]bool{},
-				slots: slotsOf(k.OpenSession),
+				slots: slotsOf(k.OpenSession), openedAt: c.entry.AppendedAt,
 			}
 		}
 		for _, kind := range k.OpenSession.Kinds {
@@ -330,6 +336,9 @@ func (c *counter) ran(a *attempt, step stepID, succeeded bool) {
 	row.Moved.add(repeatable && follows, follows && a.previous.differs(here))
 	row.Stalled.add(repeatable && !a.exclusive, earlier.newest > a.order)
 	row.Killed.add(repeatable, false) // finishEvents counts them
+	row.KilledAfter.add(repeatable && succeeded, false)
+	row.Drained.add(repeatable, succeeded && c.succeededInDrain(a, step.name))
+	c.noteEnding(a, step.name, succeeded && a.cut == nil)
 	c.resolve(a, step.name)
 	c.addMove(a, step.name)
 

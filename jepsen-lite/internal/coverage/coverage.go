@@ -37,14 +37,16 @@ func (c *Cell) add(possible, happened bool) {
 
 // Row is a task, or a step of a function. A function's own row is its code after the last step.
 type Row struct {
-	Task, Step string
-	Succeeded  bool
-	Ran        Cell // a worker reported a result or an error
-	Repeated   Cell // after an earlier run had succeeded
-	Moved      Cell // in another process than the job's previous step
-	Stalled    Cell // after a newer attempt had reported it
-	Killed     Cell // by an aimed kill, before its worker had reported it
-	Held       Cell // the function did not fit its journal
+	Task, Step  string
+	Succeeded   bool
+	Ran         Cell // a worker reported a result or an error
+	Repeated    Cell // after an earlier run had succeeded
+	Moved       Cell // in another process than the job's previous step
+	Stalled     Cell // after a newer attempt had reported it
+	Killed      Cell // by an aimed kill, before its worker had reported it
+	Held        Cell // the function did not fit its journal
+	Drained     Cell // before its worker had reported it
+	KilledAfter Cell // by an aimed kill, just after its success
 }
 
 // Name identifies the row in a sentence.
@@ -78,6 +80,7 @@ type Table struct {
 	// The last run of a step in a job of a schedule, and in any other job; zero if there was none.
 	LastScheduled, LastUnscheduled time.Time
 	Requested                      bool // a client or a webhook has asked for a job
+	Signaled                       bool // by something other than a function
 	Expiries                       []Expiry
 }
 
@@ -121,10 +124,12 @@ type Column struct {
 
 // The columns.
 var (
-	Ran      = Column{"ran", func(r *Row) Cell { return r.Ran }}
-	Repeated = Column{"repeated", func(r *Row) Cell { return r.Repeated }}
-	Moved    = Column{"moved", func(r *Row) Cell { return r.Moved }}
-	Stalled  = Column{"stalled", func(r *Row) Cell { return r.Stalled }}
-	Killed   = Column{"killed", func(r *Row) Cell { return r.Killed }}
-	Held     = Column{"held", func(r *Row) Cell { return r.Held }}
+	Ran         = Column{"ran", func(r *Row) Cell { return r.Ran }}
+	Repeated    = Column{"repeated", func(r *Row) Cell { return r.Repeated }}
+	Moved       = Column{"moved", func(r *Row) Cell { return r.Moved }}
+	Stalled     = Column{"stalled", func(r *Row) Cell { return r.Stalled }}
+	Killed      = Column{"killed", func(r *Row) Cell { return r.Killed }}
+	Held        = Column{"held", func(r *Row) Cell { return r.Held }}
+	Drained     = Column{"drained", func(r *Row) Cell { return r.Drained }}
+	KilledAfter = Column{"killed-after", func(r *Row) Cell { return r.KilledAfter }}
 )

@@ -129,6 +129,9 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 		s.add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: lost}}, accepted)
 	}
 	first := fsm.Fence{Index: 2}
+	killAt := func(sequence uint64) []Kill { // long after step a
+		return []Kill{{Fence: first, Sequence: sequence, Sessions: []uint64{1}, At: time.Now()}}
+	}
 	for _, test := range []struct {
 		want        story.Kind
 		cut         func(*script, fsm.Fence)
@@ -144,12 +147,12 @@ func TestCount_TellsWhichFaultHitWhichStep(t *testing.T) {
 		},
 		{want: story.Lost, cut: lose},
 		{want: story.Frozen, cut: lose, reportsLate: true},
-		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 1, []uint64{1}}}}, killed: 1},
+		{want: story.Kill, cut: lose, aimed: Aimed{Kills: killAt(1)}, killed: 1},
 		{want: story.Kill, cut: release, killed: 1, aimed: Aimed{
-			Kills: []Kill{{first, 1, []uint64{1}}}, Evictions: map[fsm.Fence]story.Kind{first: story.Kill},
+			Kills: killAt(1), Evictions: map[fsm.Fence]story.Kind{first: story.Kill},
 		}},
 		// This kill was meant for step a, whose result arrived first.
-		{want: story.Kill, cut: lose, aimed: Aimed{Kills: []Kill{{first, 0, []uint64{1}}}}},
+		{want: story.Kill, cut: lose, aimed: Aimed{Kills: killAt(0)}},
 	} {
 		s := new(script)
 		s.open(1)

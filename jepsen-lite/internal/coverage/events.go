@@ -20,6 +20,10 @@ type Aimed struct {
 	// Evictions has the fault of each attempt whose lease was taken before a step.
 	Evictions map[fsm.Fence]story.Kind
 	Kills     []Kill
+	// Drains has the attempts that were drained, each after its journal write with that number.
+	Drains map[fsm.Fence]uint64
+	// Stops has the random faults that stop workers, in their order.
+	Stops []Stop
 }
 
 // Kill is a kill that was aimed at an attempt after its journal write with the number Sequence.
@@ -27,6 +31,9 @@ type Kill struct {
 	Fence    fsm.Fence // zero if the kill came too late
 	Sequence uint64
 	Sessions []uint64 // all that were killed
+	At       time.Time
+	// After is set instead of Fence for a kill just after the success of that task and step.
+	After *[2]string
 }
 
 // cut is the loss of an attempt's lease.
@@ -48,6 +55,7 @@ func (c *counter) addCut(a *attempt, kind story.Kind) {
 	hit := func(k Kill) bool { return k.Fence == a.Fence && k.Sequence == a.sequence }
 	a.cut.aimed = kind == story.Kill && slices.ContainsFunc(c.aimed.Kills, hit)
 	c.cuts = append(c.cuts, a.cut)
+	c.noteEnding(a, "", false)
 	c.unresolved[a.Task] = append(c.unresolved[a.Task], a.cut)
 	c.lastCut[a.Task] = a.cut
 }
@@ -64,12 +72,32 @@ func (c *counter) release(a *attempt, unstarted bool) {
 		c.end(a)
 		return
 	}
-	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], story.Released))
-	stalls := a.cut != nil && a.cut.Kind != story.Released && a.cut.Kind != story.Kill
+	own := story.Released // the worker's own release
+	if _, drained := c.aimed.Drains[a.Fence]; drained {
+		own = story.Drained
+	}
+	c.addCut(a, cmp.Or(c.aimed.Evictions[a.Fence], own))
+	stalls := a.cut != nil && a.cut.Kind != own && a.cut.Kind != story.Kill
 	if s := c.sessions[a.Session]; s != nil && stalls {
 		s.stalled = append(s.stalled, a)
 	}
 }
+
+// succeededInDrain reports whether a success is the first that an attempt reports after its drain,
+// and tells of it.
+func (c *counter) succeededInDrain(a *attempt, step string) bool {
+	sequence, drained := c.aimed.Drains[a.Fence]
+	isEarlierStep := step != "" && a.sequence <= sequence
+	if !drained || isEarlierStep || a.drained {
+		return false
+	}
+	a.drained = true
+	c.tell(story.Event{Job: a.Task.Job, Kind: story.DrainedSuccess, Task: a.Kind, Step: step})
+	return true
+}
+
+// tell adds an event that is complete.
+func (c *counter) tell(e story.Event) { c.cuts = append(c.cuts, &cut{Event: e}) }
 
 // lose cuts the attempts of a session that has closed.
 func (c *counter) lose(id uint64, s *session, lost bool) {
@@ -95,6 +123,7 @@ func (c *counter) lose(id uint64, s *session, lost bool) {
 		}
 		c.addCut(a, kind)
 	}
+	c.tellOfStop(id, s, lost)
 }
 
 // loseStalled tells of the stalled attempts that may have died with their worker. They hold no lease,
@@ -128,7 +157,7 @@ func (c *counter) resolve(a *attempt, step string) {
 		own.resolved = true
 		own.aimed = false // the step had ended
 		switch own.Kind {
-		case story.Released: // a worker that gives up a task does not report it
+		case story.Released, story.Drained: // a worker that gives up a task does not report it
 			own.Kind = story.Repeat
 		case story.Lost:
 			own.Kind = story.Frozen
@@ -145,11 +174,11 @@ func (c *counter) resolve(a *attempt, step string) {
 
 func (c *counter) addMove(a *attempt, step string) {
 	if a.previous != nil && a.previous.differs(c.sessions[a.Session]) {
-		c.cuts = append(c.cuts, &cut{Event: story.Event{Job: a.Task.Job, Kind: story.Move, Task: a.Kind, Step: step}})
+		c.tell(story.Event{Job: a.Task.Job, Kind: story.Move, Task: a.Kind, Step: step})
 	}
 }
 
-// finishEvents lists the events, and counts the kills.
+// finishEvents lists the events, and counts the kills and the drains that ended in a release.
 func (c *counter) finishEvents() {
 	for _, k := range c.aimed.Kills { // the run may have ended before the cluster noticed
 		for _, id := range k.Sessions {
@@ -160,13 +189,24 @@ func (c *counter) finishEvents() {
 		}
 	}
 	for task := range c.functions { // Order-independent: each has its own row.
-		c.row(task, "").Killed.Applies = false
+		own := c.row(task, "")
+		own.Killed.Applies = false
+		own.KilledAfter.Applies = false
+		own.Drained.Applies = own.Drained.Count > 0
+	}
+	for _, k := range c.aimed.Kills {
+		if k.After != nil {
+			c.row(k.After[0], k.After[1]).KilledAfter.add(true, true)
+		}
 	}
 	for _, x := range c.cuts {
 		x.Function = c.functions[x.Task]
 		c.Events = append(c.Events, x.Event)
 		if x.aimed {
 			c.row(x.Task, x.Step).Killed.add(true, true)
+		}
+		if x.Kind == story.Drained {
+			c.row(x.Task, x.Step).Drained.add(true, true)
 		}
 	}
 }

@@ -4,10 +4,13 @@
 package story
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 )
 
 // Kind is what a fault did to a task.
@@ -26,18 +29,29 @@ const (
 	Released     Kind = "release"      // its worker gave it up
 	Move         Kind = "move"         // it ran in another process than the job's previous step
 	LostAck      Kind = "lost acknowledgment"
+
+	Drained        Kind = "drain"           // it was drained, and returned an error
+	DrainedSuccess Kind = "drained success" // it was drained, and returned a result
+	KilledAfter    Kind = "kill after"      // its worker was killed soon after its success
+	Deployed       Kind = "deploy"          // a deploy stopped its worker while it ran, or soon after
+	LostSignalAck  Kind = "lost signal answer"
+	// A node had a fault just then, so the sender may have seen an error.
+	SubmittedInFault Kind = "submission in a fault"
+	SignaledInFault  Kind = "signal in a fault"
 )
 
 // Event is one fault that one job has met.
 type Event struct {
 	Job  fsm.JobID
 	Kind Kind
-	Task string // for LostAck, the workflow
+	Task string // or the workflow, the signal or the node's fault, if the event is not about a task
 	Step string // of a function; "" for a task, and for a function's own code
 	// Function is set if the task is a durable function, whose code outside steps runs in each attempt.
 	Function bool
 	// Again is set if the task was dispatched again afterward.
 	Again bool
+	// Delay is the time from the success to the kill, for KilledAfter.
+	Delay time.Duration
 }
 
 // name is the name of the event's row in the coverage table.
@@ -80,6 +94,21 @@ func (e Event) sentence(name string) string {
 		return "it moved: " + name + " ran in another process than the step before"
 	case LostAck:
 		return "it was stored, but the acknowledgment of its submission was withheld"
+	case Drained:
+		return "a drain canceled the context of " + name + ", which returned an error" + again
+	case DrainedSuccess:
+		return "a drain was sent to cancel the context of " + name + ", which still returned a result"
+	case KilledAfter:
+		const unit = 100 * time.Millisecond
+		return fmt.Sprintf("its worker was killed within %v after the success of %s", e.Delay.Truncate(unit)+unit, name)
+	case Deployed:
+		return "a deploy stopped its worker during or just after " + name
+	case LostSignalAck:
+		return "it received the signal " + name + ", but the answer to the sender was withheld"
+	case SubmittedInFault:
+		return "it was submitted during " + name + ", so its sender may have seen an error"
+	case SignaledInFault:
+		return "it received a signal during " + name + ", so the sender may have seen an error"
 	}
 	return name + " met a fault of the kind " + string(e.Kind)
 }
@@ -106,6 +135,7 @@ func sentences(events []Event) (all []string) {
 		first := byKind[kind][0]
 		for _, e := range byKind[kind] {
 			first.Again = first.Again && e.Again
+			first.Delay = max(first.Delay, e.Delay)
 			if name := "`" + e.name() + "`"; len(names) <= maxNames && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -122,57 +152,26 @@ func sentences(events []Event) (all []string) {
 	return all
 }
 
-// remedy is the usual fix for the bugs that some kinds of event bring out.
-type remedy struct {
-	fault string // as the manual calls it
+// cause is a kind of fault, with the kinds of event that can bring out the same bugs.
+type cause struct {
+	fault appfault.Kind
 	kinds []Kind
-	text  string
 }
 
-const replay = "replay"
-
-var remedies = []remedy{{
-	fault: "kill",
-	kinds: []Kind{Kill, Lost, LostStall},
-	text: "A killed process runs no cleanup, so the next attempt must finish the half-done work: let a lock " +
-		"expire and wait while it is taken (sdk.Snooze), mark work as done last, and give each effect an " +
-		"idempotency key.",
-}, {
-	fault: "repeat",
-	kinds: []Kind{Repeat},
-	text: "Give each effect, and each job that a task submits, an idempotency key that is the same in every " +
-		"attempt: the task's own (sdk.Key in Go), with a different suffix for each effect.",
-}, {
-	fault: "stall",
-	kinds: []Kind{LateStall, Overlap, Frozen, Lost},
-	text: "An old attempt can act at any time and delay its job, so neither a lookup nor the order of jobs " +
-		"protects a write: make the write conditional, or pass a fencing token (sdk.Fence) or an idempotency " +
-		"key (sdk.Key).",
-}, {
-	fault: "interruption",
-	kinds: []Kind{Interruption, Released},
-	text: "An attempt can stop between any two effects: do not skip the rest because the first write or a lock " +
-		"exists, mark work as done last, and give each effect an idempotency key (sdk.Key).",
-}, {
-	fault: "lost acknowledgment",
-	kinds: []Kind{LostAck},
-	text:  "A submission that times out may have created its job, so give it a job key (sdk.JobKey).",
-}, {
-	fault: "move",
-	kinds: []Kind{Move},
-	text:  "Pass values between steps as their results, not in memory or in local files.",
-}, {
-	fault: replay,
-	text: "After any of these faults, a function's code outside its steps runs again: create random values and " +
-		"read the time inside a step, and do not depend on the order of a map.",
-}}
-
-func (r remedy) appliesTo(e Event) bool {
-	if r.kinds == nil {
-		return e.Function
-	}
-	return slices.Contains(r.kinds, e.Kind)
+var causes = []cause{
+	{appfault.Kill, []Kind{Kill, Lost, LostStall}},
+	{appfault.Repeat, []Kind{Repeat}},
+	{appfault.Stall, []Kind{LateStall, Overlap, Frozen, Lost}},
+	{appfault.Interruption, []Kind{Interruption, Released}},
+	{appfault.Drain, []Kind{Drained, DrainedSuccess}},
+	{appfault.KillAfterSuccess, []Kind{KilledAfter}},
+	{appfault.Deploy, []Kind{Deployed}},
+	{appfault.LostAck, []Kind{LostAck, SubmittedInFault}},
+	{appfault.LostSignalAck, []Kind{LostSignalAck, SignaledInFault}},
+	{appfault.Move, []Kind{Move}},
 }
 
-// isCommon reports whether nearly every job of some applications meets the fault.
-func (r remedy) isCommon() bool { return r.kinds == nil || r.appliesTo(Event{Kind: Move}) }
+func (c cause) appliesTo(e Event) bool { return slices.Contains(c.kinds, e.Kind) }
+
+// isIndirect reports whether the event is only a coincidence in time with the fault of a node.
+func (e Event) isIndirect() bool { return e.Kind == SubmittedInFault || e.Kind == SignaledInFault }

@@ -8,9 +8,10 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 )
 
-// These limit the terminal's output. The report has all jobs.
+// These limit an explanation. The report also lists all other jobs.
 const (
 	maxMentions = 5
 	maxJobs     = 3 // of one mention
@@ -28,14 +29,15 @@ type Job struct {
 
 // Book is the jobs of a run, and the faults that they met.
 type Book struct {
-	jobs   []Job
-	byID   map[fsm.JobID]Job
-	events []Event
+	jobs     []Job
+	byID     map[fsm.JobID]Job
+	events   []Event
+	jobsWith map[Kind]int
 }
 
 // NewBook takes the events in the order in which they happened.
 func NewBook(jobs []Job, events []Event) *Book {
-	b := &Book{jobs: jobs, byID: map[fsm.JobID]Job{}, events: events}
+	b := &Book{jobs: jobs, byID: map[fsm.JobID]Job{}, events: events, jobsWith: countJobs(events)}
 	for _, j := range jobs {
 		b.byID[j.ID] = j
 	}
@@ -46,8 +48,19 @@ func NewBook(jobs []Job, events []Event) *Book {
 type Explanation struct {
 	Named  []History // of the jobs that the violations mention
 	ByTask []string  // the faults of each task, unless the named jobs tell enough
-	Fixes  []Fix
+	// Suspects has the faults that the named jobs have met, the most likely cause first. Those of the
+	// other jobs follow if ByTask is set.
+	Suspects []appfault.Kind
+	// Replays is set if a named job is a function, or with ByTask if any job is.
+	Replays bool
+	Held    bool // a function was held, which proves that it is not deterministic
+	// Untouched is what to say about a named job without sentences.
+	Untouched string
 }
+
+// ReplayFix is the usual fix for a function that any fault can make run again.
+const ReplayFix = "After any fault, a function's code outside its steps runs again: create random values and " +
+	"read the time inside a step, and do not depend on the order of a map."
 
 // History is what happened to one job, its children and its compensation.
 type History struct {
@@ -57,20 +70,16 @@ type History struct {
 	Sentences []string
 }
 
-// Fix is the usual fix for a kind of fault.
-type Fix struct {
-	Fault, Text string
-	Jobs        int // how many of the named jobs met the fault
-}
-
 // Explain tells what happened to the jobs that are mentioned: by ID, key or input in the check's
 // output, or by ID in the other violations.
 func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 	mentions := newIndex(b.jobs).mentions(checkOutput)
 	unexplained := !areSure(mentions, len(b.jobs))
 	mentions = append(mentions, idMentions(byID(b.jobs), strings.Join(violations, "\n"))...)
-	x := new(Explanation)
-	var met [][]Event // by each job of x.Named
+	// The log does not say which task has submitted or signaled a job, nor how long a buffer lasts.
+	const untouched = "it met none of the recorded faults, but one may have hit its sender, or its worker later"
+	x := &Explanation{Untouched: untouched}
+	var met [][]Event // by the jobs of each mention
 	told := map[fsm.JobID]bool{}
 	count := 0
 	for _, m := range mentions {
@@ -82,15 +91,19 @@ func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 			break
 		}
 		events := b.eventsOf(jobs)
-		// Of many jobs that share a value, those with faults are worth the space.
-		slices.SortStableFunc(jobs, func(i, j fsm.JobID) int { return weight(events[j]) - weight(events[i]) })
-		unexplained = unexplained || weight(events[jobs[0]]) == 0
+		// Of several jobs that share a value, those with rare faults are worth the space.
+		slices.SortStableFunc(jobs, func(i, j fsm.JobID) int {
+			return cmp.Compare(b.rarest(events[i]), b.rarest(events[j]))
+		})
+		touched := slices.ContainsFunc(jobs, func(id fsm.JobID) bool { return weight(events[id]) > 0 })
+		unexplained = unexplained || !touched
+		var all []Event
 		for _, id := range jobs[:min(len(jobs), maxJobs)] {
 			told[id] = true
-			if len(events[id]) == 0 && weight(events[jobs[0]]) > 0 {
+			if len(events[id]) == 0 && touched {
 				continue // another job of the same subject has the story
 			}
-			met = append(met, events[id])
+			all = append(all, events[id]...)
 			history := History{Job: b.byID[id], Mention: m.words, Line: m.line, Sentences: sentences(events[id])}
 			killed := slices.ContainsFunc(events[id], func(e Event) bool { return e.Kind == Kill || e.Kind == Lost })
 			if killed && history.Unfinished {
@@ -99,26 +112,23 @@ func (b *Book) Explain(checkOutput string, violations []string) *Explanation {
 			}
 			x.Named = append(x.Named, history)
 		}
+		met = append(met, all)
 	}
 	// A guess at the words may have found the wrong job, or another job's fault may have harmed it.
 	if unexplained || count == 0 {
 		x.ByTask = b.byTask()
 	}
-	x.Fixes = b.fixes(met, x.ByTask != nil)
+	x.Suspects = b.suspects(met, x.ByTask != nil)
+	isFunction := func(e Event) bool { return e.Function }
+	x.Replays = slices.ContainsFunc(slices.Concat(met...), isFunction) ||
+		(x.ByTask != nil && slices.ContainsFunc(b.events, isFunction))
 	return x
 }
 
-// LeadWithReplay puts the fix for a function that is not deterministic first.
-func (x *Explanation) LeadWithReplay() {
-	if i := slices.IndexFunc(x.Fixes, func(f Fix) bool { return f.Fault == replay }); i > 0 {
-		x.Fixes = slices.Concat(x.Fixes[i:i+1], x.Fixes[:i], x.Fixes[i+1:])
-	}
-}
-
-// weight counts the events other than moves.
+// weight counts the events other than those that most jobs have.
 func weight(events []Event) (n int) {
 	for _, e := range events {
-		if e.Kind != Move {
+		if e.Kind != Move && !e.isIndirect() {
 			n++
 		}
 	}
@@ -160,45 +170,24 @@ func (b *Book) eventsOf(jobs []fsm.JobID) map[fsm.JobID][]Event {
 	return all
 }
 
-// fixes returns the remedies for the faults of the named jobs, the most common first. With all, it
-// adds those for the faults of the other jobs.
-func (b *Book) fixes(met [][]Event, all bool) (fixes []Fix) {
-	var common []Fix // last, since they say little about these jobs
-	for _, r := range remedies {
-		fix := Fix{Fault: r.fault, Text: r.text}
-		for _, events := range met {
-			if slices.ContainsFunc(events, r.appliesTo) {
-				fix.Jobs++
-			}
-		}
-		switch wanted := fix.Jobs > 0 || (all && slices.ContainsFunc(b.events, r.appliesTo)); {
-		case wanted && !all && r.isCommon():
-			common = append(common, fix)
-		case wanted:
-			fixes = append(fixes, fix)
-		}
-	}
-	slices.SortStableFunc(fixes, func(a, b Fix) int { return cmp.Compare(b.Jobs, a.Jobs) })
-	return append(fixes, common...)
-}
-
-// byTask returns a line for each task or step, such as "`charge`: 3 repeats, 1 kill".
+// byTask returns a line for each task or step, such as "`charge`: 1 kill, 3 repeat".
 func (b *Book) byTask() (lines []string) {
-	counts := map[string]map[string]int{}
+	counts := map[string]map[appfault.Kind]int{}
 	for _, e := range b.events {
-		if counts[e.name()] == nil {
-			counts[e.name()] = map[string]int{}
+		if e.isIndirect() {
+			continue
 		}
-		r := remedies[slices.IndexFunc(remedies, func(r remedy) bool { return r.appliesTo(e) })]
-		counts[e.name()][r.fault]++
+		if counts[e.name()] == nil {
+			counts[e.name()] = map[appfault.Kind]int{}
+		}
+		c := causes[slices.IndexFunc(causes, func(c cause) bool { return c.appliesTo(e) })]
+		counts[e.name()][c.fault]++
 	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		var parts []string
-		for _, r := range remedies {
-			if n := counts[name][r.fault]; n == 1 {
-				parts = append(parts, "1 "+r.fault)
-			} else if n > 1 {
-				parts = append(parts, fmt.Sprintf("%d %ss", n, r.fault))
+		for _, c := range causes {
+			if n := counts[name][c.fault]; n > 0 {
+				parts = append(parts, fmt.Sprintf("%d %s", n, c.fault))
 			}
 		}
 		lines = append(lines, "`"+name+"`: "+strings.Join(parts, ", "))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/appfault"
 )
 
 func id(n int) fsm.JobID { return fsm.JobID{0: 1, 15: byte(n)} }
@@ -75,12 +76,6 @@ func TestExplain_TellsTheFaultsOfAJobAndItsChildren(t *testing.T) {
 		{Job: id(250), Kind: Repeat, Task: "refund", Again: true},
 		{Job: id(6), Kind: LateStall, Task: "pay"},
 	})
-	faults := func(x *Explanation) (all []string) {
-		for _, fix := range x.Fixes {
-			all = append(all, fix.Fault)
-		}
-		return all
-	}
 
 	x := book.Explain("order 5 is wrong", nil)
 	want := []string{
@@ -91,14 +86,42 @@ func TestExplain_TellsTheFaultsOfAJobAndItsChildren(t *testing.T) {
 	if len(x.Named) != 1 || x.Named[0].Mention != "order 5" || !slices.Equal(x.Named[0].Sentences, want) {
 		t.Errorf("named: %+v", x.Named)
 	}
-	if x.ByTask != nil || !slices.Equal(faults(x), []string{"kill", "repeat", "move"}) {
-		t.Errorf("by task: %q, fixes: %q", x.ByTask, faults(x))
+	if x.ByTask != nil || appfault.Join(x.Suspects, " ") != "kill repeat move" {
+		t.Errorf("by task: %q, suspects: %q", x.ByTask, x.Suspects)
 	}
 
 	want = []string{"`pay`: 1 kill, 1 stall, 1 move", "`refund`: 1 repeat"}
 	for _, output := range []string{"the total is wrong", "order 7 is wrong", "balance 5, want 9"} {
-		if x := book.Explain(output, nil); !slices.Equal(x.ByTask, want) || len(x.Fixes) != 4 {
-			t.Errorf("%s: by task: %q, fixes: %q", output, x.ByTask, faults(x))
+		if x := book.Explain(output, nil); !slices.Equal(x.ByTask, want) || len(x.Suspects) != 4 {
+			t.Errorf("%s: by task: %q, suspects: %q", output, x.ByTask, x.Suspects)
 		}
+	}
+}
+
+func TestExplain_SuspectsTheSharedAndThenTheRareFault(t *testing.T) {
+	book := NewBook(orders("", "N"), []Event{
+		{Job: id(1), Kind: Kill}, {Job: id(1), Kind: Repeat}, {Job: id(1), Kind: DrainedSuccess},
+		{Job: id(2), Kind: Repeat}, {Job: id(2), Kind: DrainedSuccess},
+		{Job: id(3), Kind: Repeat}, {Job: id(3), Kind: LostAck},
+	})
+	x := book.Explain("order 1 is wrong\norder 2 is wrong", nil)
+	if got, want := appfault.Join(x.Suspects, " "), "drain repeat kill"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestExplain_LeadsWithTheDuplicateThatLostItsAcknowledgment(t *testing.T) {
+	jobs := append(orders("", "N"), Job{ID: id(250), Workflow: "pay", Input: "5"})
+	book := NewBook(jobs, []Event{
+		{Job: id(5), Kind: Kill}, {Job: id(5), Kind: Repeat}, {Job: id(250), Kind: LostAck},
+		{Job: id(6), Kind: Kill}, {Job: id(6), Kind: Repeat},
+		{Job: id(6), Kind: SubmittedInFault}, {Job: id(7), Kind: SubmittedInFault},
+	})
+	x := book.Explain("order 5 is wrong", nil)
+	if got := x.Named[0].ID; got != id(250) {
+		t.Errorf("got the job %v first, want %v", got, id(250))
+	}
+	if got := x.Suspects[0]; got != appfault.LostAck {
+		t.Errorf("got the suspect %s first, want lost-ack", got)
 	}
 }
