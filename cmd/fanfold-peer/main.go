@@ -1,7 +1,7 @@
 // Command fanfold-peer runs one benchmark workload against a running cluster. The harness in the
 // peers directory starts it, and runs the same workloads on other task systems; see README.md.
 //
-//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5|W6|W7|W8|W9
+//	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|...|W13
 //
 // It prints one line of JSON. The cluster must be fresh, because W2 and W7 count all its jobs.
 package main
@@ -36,6 +36,7 @@ type peer struct {
 var workloads = map[string]func(context.Context, *peer) (line, error){
 	"W1": enqueue, "W2": drain, "W3": latency, "W4": chains, "W5": mapReduce, "W6": functions, "W7": sustained,
 	"W8": steady, "W9": fleet,
+	"W10": workflowLoad("W10"), "W11": workflowLoad("W11"), "W12": workflowLoad("W12"), "W13": workflowLoad("W13"),
 }
 
 func main() {
@@ -47,7 +48,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 1 || workloads[args[0]] == nil {
-		return errors.New("name one workload: W1 to W9")
+		return errors.New("name one workload: W1 to W13")
 	}
 	addresses := os.Getenv("PEER_FANFOLD")
 	if addresses == "" {
@@ -70,7 +71,10 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	result["workload"], result["concurrency"] = args[0], concurrency
+	result["workload"] = args[0]
+	if result["concurrency"] == nil {
+		result["concurrency"] = concurrency
+	}
 	return result.print(os.Stdout)
 }
 

@@ -9,9 +9,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from .install import apt
+from .install import PEERS, apt, go_build
 from .measure import Result, measure
 from .report import WORKLOADS, report
+from .servers import DELAYED_WORKLOAD
 from .systems import SYSTEMS, System
 
 # The workloads that not every system's client has.
@@ -20,6 +21,10 @@ ONLY_FOR = {
     "W7": {"fanfold", "bullmq", "sidekiq", "river", "temporal"},
     "W8": {"fanfold", "bullmq", "sidekiq", "river"},
     "W9": {"fanfold", "asynq", "river"},
+    "W10": {"fanfold", "dbos", "restate", "temporal"},
+    "W11": {"fanfold", "dbos", "restate", "temporal"},
+    "W12": {"fanfold", "dbos", "restate", "temporal"},
+    "W13": {"fanfold", "dbos", "restate", "temporal"},
 }
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
@@ -32,7 +37,7 @@ def parser() -> argparse.ArgumentParser:
         "names",
         nargs="*",
         metavar="SYSTEM[:SETTING] | WORKLOAD",
-        help="default: all systems, and the workloads W1 to W9; Fanfold always runs",
+        help="default: all systems, and the workloads W1 to W13; Fanfold always runs",
     )
     p.add_argument("--runs", type=int, default=2, help="runs of each workload (default: 2)")
     p.add_argument("--out", type=Path, help="append every result to this JSON Lines file")
@@ -76,8 +81,11 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers are stopped
     # Some servers link cloud SDKs or report usage. They must talk to nobody but the client.
     os.environ.update(CGO_ENABLED="0", AWS_EC2_METADATA_DISABLED="true", DO_NOT_TRACK="1")
+    os.environ.update(TEMPORAL_VERSION_CHECK_DISABLED="1")
     if args.fsync:
         apt("strace")
+    if DELAYED_WORKLOAD in workloads:
+        go_build(PEERS / "relay", "relay")
 
     failed = False
     versions = {}

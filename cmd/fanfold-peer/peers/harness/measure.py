@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from .servers import Servers, kill_group
+from .servers import DELAYED_WORKLOAD, Servers, kill_group
 from .systems import System
 
 TIMEOUT_SECONDS = 240
@@ -40,7 +40,7 @@ def children_cpu_seconds() -> float:
 
 
 def measure(system: System, setting: str, workload: str, pin: bool, count_fsyncs: bool) -> Result:
-    with contextlib.closing(Servers(count_fsyncs)) as servers:
+    with contextlib.closing(Servers(count_fsyncs, delayed=workload == DELAYED_WORKLOAD)) as servers:
         env = system.start(servers, setting, workload)
         result: Result = {
             "date": datetime.datetime.now().isoformat(timespec="seconds"),

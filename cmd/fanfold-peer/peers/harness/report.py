@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .measure import Result
 
-WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6", "W7", "W8", "W9"]
+WORKLOADS = [f"W{n}" for n in range(1, 14)]
 
 
 class Column(NamedTuple):
@@ -16,6 +16,18 @@ class Column(NamedTuple):
     metric: str
     # Whether the run finished its work. The time of one that gave up would flatter the system.
     complete: Callable[[Result], bool] = lambda _: True
+
+
+def sustains_pace(result: Result) -> bool:
+    """Near its maximum rate, a system's latency mostly shows the wait in its queues."""
+    return bool(result["workflows_per_s"] >= 2 * result["paced_per_s"])
+
+
+def workflow_columns(name: str, workload: str, rate: float) -> list[Column]:
+    return [
+        Column(f"{name}, workflows/s", workload, "workflows_per_s"),
+        Column(f"at {rate}/s, p50 ms", workload, "paced_p50_ms", sustains_pace),
+    ]
 
 
 COLUMNS = [
@@ -33,6 +45,10 @@ COLUMNS = [
     Column("sustained tasks/s", "W7", "sustained_per_s", lambda r: r["completed"] == r["n"]),
     Column("one shared client, jobs/s", "W8", "steady_per_s"),
     Column("fleet, jobs/s", "W9", "fleet_per_s"),
+    *workflow_columns("5 steps", "W10", rate=20),
+    *workflow_columns("5 calls", "W11", rate=5),
+    *workflow_columns("fan-out to 100", "W12", rate=0.5),
+    Column("5 calls with 1 ms between machines, at 5/s, p50 ms", "W13", "paced_p50_ms"),
     *(Column(f"{w} fsyncs", w, "fsyncs") for w in WORKLOADS),
 ]
 
@@ -42,6 +58,8 @@ def cell(column: Column, results: list[Result]) -> str:
     values = [
         r[column.metric] for r in runs if r.get(column.metric, -1) >= 0 and column.complete(r)
     ]
+    if not values and column.complete is sustains_pace and any(column.metric in r for r in runs):
+        return "overloaded"
     if not values:
         return "failed" if any(r.get("error") or column.metric in r for r in runs) else "n/a"
     median = statistics.median(values)

@@ -11,10 +11,13 @@ import tempfile
 import time
 from pathlib import Path
 
-from .install import Command, call
+from .install import BIN, Command, call
 
 # Environment variables that tell a client program where its servers are.
 Env = dict[str, str]
+
+# The workload with 1 ms between machines.
+DELAYED_WORKLOAD = "W13"
 
 
 def free_port() -> int:
@@ -31,9 +34,10 @@ def kill_group(process: subprocess.Popen[bytes], how: signal.Signals) -> None:
 class Servers:
     """The server processes of one measurement, and their temporary directory."""
 
-    def __init__(self, count_fsyncs: bool) -> None:
+    def __init__(self, count_fsyncs: bool, delayed: bool) -> None:
         self.dir = Path(tempfile.mkdtemp(prefix="fanfold-peers-"))
         self.count_fsyncs = count_fsyncs
+        self.delayed = delayed
         self.processes: list[subprocess.Popen[bytes]] = []
 
     def start(self, command: Command, env: Env | None = None) -> None:
@@ -52,6 +56,22 @@ class Servers:
                     start_new_session=True,
                 )
             )
+
+    def remote(self, port: int) -> str:
+        """Returns the address at which another machine reaches a port: its own, or a relay's."""
+        address = f"127.0.0.1:{port}"
+        if not self.delayed:
+            return address
+        relay = subprocess.Popen(
+            [str(BIN / "relay"), address], stdout=subprocess.PIPE, start_new_session=True
+        )
+        self.processes.append(relay)
+        assert relay.stdout
+        with relay.stdout:
+            relayed = relay.stdout.readline().decode().strip()
+        if not relayed:
+            raise RuntimeError(f"the relay to {address} did not start")
+        return relayed
 
     def wait_for(self, port: int) -> None:
         deadline = time.monotonic() + 60

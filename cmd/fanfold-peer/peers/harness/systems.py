@@ -25,6 +25,7 @@ from .servers import Env, Servers, free_port, start_postgres, start_redis
 REDIS = {"always": "Redis with appendfsync always"}
 REDIS_LOSSY = {"everysec": "Redis with appendfsync everysec, which can lose acknowledged tasks"}
 POSTGRES = "PostgreSQL with synchronous_commit on"
+RESTATE = "one node, which syncs its log before it replies"
 
 
 class System(ABC):
@@ -61,15 +62,18 @@ class Fanfold(System):
     def start(self, servers: Servers, setting: str, workload: str) -> Env:
         count = 3 if "three" in setting else 1
         nodes = [(f"n{i + 1}", free_port(), free_port()) for i in range(count)]
-        peers = ",".join(f"{name}=127.0.0.1:{raft}/127.0.0.1:{api}" for name, raft, api in nodes)
+        remote = {port: servers.remote(port) for _, raft, api in nodes for port in (raft, api)}
+        peers = ",".join(f"{name}={remote[raft]}/{remote[api]}" for name, raft, api in nodes)
         for name, raft, api in nodes:
             flags = [f"--id={name}", f"--data={servers.dir / name}", f"--peers={peers}"]
             flags += [f"--raft=127.0.0.1:{raft}", f"--api=127.0.0.1:{api}", "--log=warn"]
+            if servers.delayed:
+                flags += [f"--raft-advertise={remote[raft]}", f"--api-advertise={remote[api]}"]
             flags += ["--log-store=bolt"] if "bolt" in setting else []
             servers.start([self.directory / "fanfold", "server", *flags])
         for _, _, api in nodes:
             servers.wait_for(api)
-        return {"PEER_FANFOLD": ",".join(f"127.0.0.1:{api}" for _, _, api in nodes)}
+        return {"PEER_FANFOLD": ",".join(remote[api] for _, _, api in nodes)}
 
     def client(self) -> Command:
         return [self.directory / "fanfold-peer"]
@@ -154,7 +158,7 @@ class OnPostgres(System):
 
     def start(self, servers: Servers, setting: str, workload: str) -> Env:
         port = start_postgres(servers, "bench", connections=800 if workload == "W9" else 300)
-        env = {"PEER_PG": f"postgres://postgres@127.0.0.1:{port}/bench?sslmode=disable"}
+        env = {"PEER_PG": f"postgres://postgres@{servers.remote(port)}/bench?sslmode=disable"}
         return env | (self.tuning_for(workload) if setting == "tuned" else {})
 
     def tuning_for(self, workload: str) -> Env:
@@ -199,12 +203,12 @@ class Temporal(System):
                 ]
                 call([*tool, "setup-schema", "-v", "0.0"])
                 call([*tool, "update-schema", "--schema-name", f"postgresql/v12/{schema}"])
-            store = ["-pg", f"127.0.0.1:{postgres}", "-shards", "4"]
+            store = ["-pg", servers.remote(postgres), "-shards", "512"]
         port = free_port()
         servers.start([BIN / "temporal-server", "-port", str(port), *store])
         servers.wait_for(port)
         time.sleep(3)  # it listens before its shards are ready
-        return {"PEER_TEMPORAL": f"127.0.0.1:{port}"}
+        return {"PEER_TEMPORAL": servers.remote(port)}
 
 
 class Restate(System):
@@ -215,16 +219,20 @@ class Restate(System):
         return f"Restate {npm_version('restate', '@restatedev/restate-server')}, SDK {sdk}"
 
     def start(self, servers: Servers, setting: str, workload: str) -> Env:
-        admin, ingress = free_port(), free_port()
+        admin, ingress, service = free_port(), free_port(), free_port()
         env = {
             "RESTATE_ADMIN__BIND_ADDRESS": f"127.0.0.1:{admin}",
             "RESTATE_INGRESS__BIND_ADDRESS": f"127.0.0.1:{ingress}",
             "RESTATE_BIND_ADDRESS": f"127.0.0.1:{free_port()}",
+            "RESTATE_BIND_IP": "127.0.0.1",
+            "RESTATE_ADVERTISED_HOST": "127.0.0.1",
             "RESTATE_LISTEN_MODE": "tcp",
             "RESTATE_NODE_NAME": "n1",
             "RESTATE_LOG_FILTER": "error",
             "RESTATE_DISABLE_TELEMETRY": "true",
         }
+        if setting == "tuned":
+            env["RESTATE_DEFAULT_NUM_PARTITIONS"] = str(os.cpu_count())
         if workload == "W2":
             env["RESTATE_WORKER__INVOKER__CONCURRENT_INVOCATIONS_LIMIT"] = "64"
         server = next(CACHE.glob("restate/node_modules/@restatedev/*-linux-*/bin/restate-server"))
@@ -234,8 +242,9 @@ class Restate(System):
         time.sleep(3)  # it listens before its partitions are ready
         return {
             "PEER_ADMIN": f"http://127.0.0.1:{admin}",
-            "PEER_INGRESS": f"http://127.0.0.1:{ingress}",
-            "PEER_SERVICE": f"127.0.0.1:{free_port()}",
+            "PEER_INGRESS": f"http://{servers.remote(ingress)}",
+            "PEER_SERVICE": f"127.0.0.1:{service}",
+            "PEER_SERVICE_URL": f"http://{servers.remote(service)}",
         }
 
 
@@ -270,14 +279,17 @@ SYSTEMS: dict[str, System] = {
         OnPostgres(
             "dbos",
             "github.com/dbos-inc/dbos-transact-golang",
-            "polls every 10 ms instead of every second",
+            "polls every 10 ms instead of every second (W11 and W12 at the maximum rate: 50 ms)",
             {"DBOS_POLL_MS": "10"},
         ),
         Temporal(
             "temporal",
-            {"postgres": f"{POSTGRES}; 4 shards"},
+            {"postgres": f"{POSTGRES}; 512 shards"},
             {"sqlite": "SQLite with journal_mode=WAL and synchronous=FULL; 1 shard"},
         ),
-        Restate("restate", {"default": "one node, which syncs its log before it replies"}),
+        Restate(
+            "restate",
+            {"default": RESTATE, "tuned": f"{RESTATE}; one partition for each CPU instead of 24"},
+        ),
     )
 }

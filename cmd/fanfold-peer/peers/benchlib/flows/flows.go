@@ -1,0 +1,1 @@
+../../../internal/flows/flows.go

@@ -1,0 +1,3 @@
+module peers/relay
+
+go 1.26.8
