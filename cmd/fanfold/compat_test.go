@@ -97,8 +97,10 @@ var applicationPackages = []string{
 	"sdk/otel", "sdk/outbox", "sdk/sdktest", "sdk/webhook",
 }
 
-// supportedPackages adds graphs and the generated API, whose stubs sdk.Client.Call hands to users.
-var supportedPackages = append([]string{"dag", "sdk/api/v1", "sdk/api/v1/apiv1connect"}, applicationPackages...)
+// supportedPackages adds graphs, the generated API, whose stubs sdk.Client.Call hands to users, and the
+// analyzer that linters load.
+var supportedPackages = append(
+	[]string{"dag", "sdk/api/v1", "sdk/api/v1/apiv1connect", "sdk/durablevet"}, applicationPackages...)
 
 // isSupported reports whether a Go name belongs to the supported API. It decides only what the next
 // release records. Every name that is recorded already must keep compiling, in any package.

@@ -83,7 +83,7 @@ func TestDeploy_TheStatefulSetScalesUpDownAndUpAgain(t *testing.T) {
 	five := three
 	five.args = slices.Clone(three.args)
 	peers := slices.IndexFunc(five.args, func(arg string) bool { return strings.HasPrefix(arg, "--peers=") })
-	five.args[peers] += deployValue(t, "README.md", "`(,fanfold-3=\\S+)`")
+	five.args[peers] += deployValue(t, "../reference/older-forms.md", "`(,fanfold-3=\\S+)`")
 	const first, last = "fanfold-0.fanfold:7400", "fanfold-4.fanfold:7400"
 	var pods []*machine
 	for i := range 5 {

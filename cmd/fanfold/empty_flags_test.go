@@ -16,7 +16,7 @@ func TestFlags_AnEmptyValueIsRejectedOrWarns(t *testing.T) {
 	t.Parallel()
 	meaningful := []string{
 		"fanfold context set --tls", "fanfold context set --token", "fanfold job bind --to",
-		"fanfold workflow roll --from", "fanfold workflow roll --to",
+		"fanfold workflow roll --from", "fanfold workflow roll --to", "fanfold context set --secret-file",
 	}
 	var out, errOut bytes.Buffer
 	root := newRoot(nil, &out, &errOut)
@@ -33,8 +33,11 @@ func TestFlags_AnEmptyValueIsRejectedOrWarns(t *testing.T) {
 			errOut.Reset()
 			err := root.PersistentPreRunE(cmd, nil) // it also rejects the empty --output
 			name := cmd.CommandPath() + " --" + f.Name
-			if f.Name == cli.HostsFlag || f.Name == cli.SecretFlag {
+			isRejected := f.Name == cli.HostsFlag || f.Name == cli.SecretFlag
+			if isRejected {
 				f.Changed = false // or the flags after it would never get to their warning
+			}
+			if isRejected && !slices.Contains(meaningful, name) {
 				if err == nil || !strings.Contains(err.Error(), "--"+f.Name+" is empty") {
 					t.Errorf("%s '' gives %v", name, err)
 				}

@@ -83,6 +83,23 @@ func NewOperator(addresses []string, holder *secret.Holder) *Client {
 	return c
 }
 
+// NewGuest is New for a command that is to have only the rights of its token. The secret just verifies
+// the nodes, so that the token reaches nobody else.
+func NewGuest(addresses []string, holder *secret.Holder, token string) *Client {
+	return newClient(addresses, func(ctx context.Context, conn net.Conn, address, protocol string) (*tls.Conn, error) {
+		host, _, _ := net.SplitHostPort(address) // it has been dialed
+		secured := tls.Client(conn, &tls.Config{
+			MinVersion: tls.VersionTLS13, NextProtos: []string{protocol},
+			RootCAs: holder.Current().Roots, ServerName: host,
+		})
+		if err := secured.HandshakeContext(ctx); err != nil {
+			_ = conn.Close()
+			return nil, fmt.Errorf("%s is no node with the context's secret: %w", address, err)
+		}
+		return secured, nil
+	}, token)
+}
+
 // handshake secures a connection to a node.
 type handshake func(ctx context.Context, conn net.Conn, address, protocol string) (*tls.Conn, error)
 

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/secret"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -19,6 +20,14 @@ type Probe struct {
 	Status  *apiv1.ClusterStatusResponse // nil if Err is set
 	Err     error
 	Took    time.Duration
+	// SecretFile is the value of secret.FileHeader.
+	SecretFile string
+}
+
+// WrongClock reports whether the probe has failed because one side's clock is wrong.
+func (p Probe) WrongClock() bool {
+	notYetValid := p.Err != nil && strings.Contains(p.Err.Error(), "check the clocks") // with --tls
+	return notYetValid || secret.BlamesClock(p.Err)
 }
 
 // MemberProbe is the Probe of a member, directly or through a relay.
@@ -107,7 +116,8 @@ func (c *Client) probe(ctx context.Context, address string, timeout time.Duratio
 	if err != nil {
 		return Probe{Address: address, Err: err}
 	}
-	return Probe{Address: address, Status: res.Msg, Took: time.Since(began)}
+	file := res.Header().Get(secret.FileHeader)
+	return Probe{Address: address, Status: res.Msg, Took: time.Since(began), SecretFile: file}
 }
 
 // Conflict returns an error if the given addresses lead to more than one cluster.
@@ -141,7 +151,7 @@ func (s Survey) Foreign(m MemberProbe) string {
 	case other(found):
 		return fmt.Sprintf("cluster %s lists %s at %s, but that is %s", s.Cluster, m.Node.GetId(),
 			m.Node.GetApiAddress(), Describe(found))
-	case found == nil && connect.CodeOf(m.Err) == connect.CodeUnauthenticated:
+	case found == nil && connect.CodeOf(m.Err) == connect.CodeUnauthenticated && !m.WrongClock():
 		return fmt.Sprintf("%s is running but rejects the nodes of cluster %s, so it seems to belong to another cluster", m.Node.GetId(), s.Cluster)
 	}
 	return ""

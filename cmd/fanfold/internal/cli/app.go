@@ -61,6 +61,7 @@ func (a *App) Install(root *cobra.Command) {
 		if err := checkSecretFlags(cmd); err != nil {
 			return err
 		}
+		a.Target.shunsSecret = shunsSecret(cmd)
 		a.warnOfEmptyFlags(cmd)
 		return output.Format(a.Format).Check()
 	}

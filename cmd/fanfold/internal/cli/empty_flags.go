@@ -27,7 +27,7 @@ var emptyEffects = map[string]string{
 
 // warnOfEmptyFlags warns about each flag of cmd that is given but empty, unless that has a meaning.
 func (a *App) warnOfEmptyFlags(cmd *cobra.Command) {
-	command := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	command := commandName(cmd)
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if isEmpty(f.Value) && !emptyHasMeaning(cmd, f) {
 			a.WarnEmpty("--"+f.Name, command, f.Name)

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
 // The two settings of a cluster with a secret. Nodes and commands take the same.
@@ -53,25 +56,61 @@ func ParseHosts(hosts []string) (all []cluster.Peer, err error) {
 // checkSecretFlags rejects the two settings where they would have no effect, because the user would
 // believe in a protection that is not there.
 func checkSecretFlags(cmd *cobra.Command) error {
-	path := strings.Fields(cmd.CommandPath())[1:]
-	unsupported := len(path) > 0 && slices.Contains(commandsWithoutSecret, path[0])
+	command := commandName(cmd)
+	storesThem := command == "context set"
+	unsupported := shunsSecret(cmd) || (strings.HasPrefix(command, "context") && !storesThem)
 	for _, name := range []string{HostsFlag, SecretFlag} {
 		f := cmd.Flags().Lookup(name)
 		switch {
 		case f == nil || !f.Changed:
+		case storesThem && name == SecretFlag: // an empty value clears it
 		case isEmpty(f.Value):
 			return exit.Usagef("--%s is empty (is a shell variable unset?)", name)
 		case unsupported:
 			return exit.With(exit.Usage, "to reach a cluster with a secret, give this command --address, "+
 				"a token, and --tls with a directory that has ca.crt",
-				fmt.Errorf("`fanfold %s` does not take --%s", path[0], name))
+				fmt.Errorf("`fanfold %s` does not take --%s", command, name))
 		}
 	}
 	return nil
 }
 
-// commandsWithoutSecret run application code, start a temporary cluster or store credentials.
-var commandsWithoutSecret = []string{"bench", "chaos", "context", "demo", "dev", "map", "mapreduce", "worker"}
+// commandsWithoutSecret, with their subcommands, are applications or start a temporary cluster.
+var commandsWithoutSecret = []string{
+	"bench", "chaos", "demo", "dev", "map", "mapreduce", "worker exec", "worker watch",
+}
+
+func shunsSecret(cmd *cobra.Command) bool {
+	return slices.ContainsFunc(commandsWithoutSecret, func(name string) bool {
+		return strings.HasPrefix(commandName(cmd)+" ", name+" ")
+	})
+}
+
+// commandName returns a command's path without the binary, such as "token create".
+func commandName(cmd *cobra.Command) string {
+	return strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+}
+
+// secretMark precedes the path of a secret in the TLS field of a context. A field of its own would
+// make the whole file unreadable for release 0.8, in applications too. This way, they and the SDKs
+// reject only that context, for its missing certificates, and so never connect without TLS.
+const secretMark = SecretFlag + ":"
+
+// SecretOf returns the path of a context's secret.
+func SecretOf(c contexts.Context) (path string, ok bool) { return strings.CutPrefix(c.TLS, secretMark) }
+
+// SetSecret gives a context the secret at an absolute path, in place of its certificates.
+func SetSecret(c *contexts.Context, path string) { c.TLS = secretMark + path }
+
+// SecretInUse returns the path of the secret that admits the command, or "".
+func (t *Target) SecretInUse() string {
+	// An empty token comes from a failed command or an unset variable, and must not give an admin's rights.
+	_, hasVariable := os.LookupEnv(TokenVariable)
+	if t.SecretFile != "" || hasVariable || t.Flags.Changed("token") {
+		return t.SecretFile
+	}
+	return t.ContextSecret
+}
 
 // resolveHosts makes --hosts the address of the target cluster.
 func (a *App) resolveHosts() error {
@@ -79,30 +118,49 @@ func (a *App) resolveHosts() error {
 	if t.Flags.Changed("address") || t.Flags.Changed("context") {
 		return exit.Usagef("--hosts excludes --address and --context")
 	}
-	peers, err := ParseHosts(t.Hosts)
+	var err error
+	a.Address, err = AddressOfHosts(t.Hosts)
+	return err
+}
+
+// AddressOfHosts returns the value of --address that --hosts stands for.
+func AddressOfHosts(hosts []string) (string, error) {
+	peers, err := ParseHosts(hosts)
 	var addresses []string
 	for _, p := range peers {
 		addresses = append(addresses, p.APIAddress)
 	}
-	a.Address = strings.Join(addresses, ",")
-	return err
+	return strings.Join(addresses, ","), err
 }
 
-// openSecret returns the identity that --secret-file gives this command.
+// openSecret opens the secret of --secret-file, or else that of the context.
 func (a *App) openSecret() (*secret.Holder, error) {
+	const useToken = "give the command a token, and --tls or FANFOLD_TLS with a directory that has ca.crt"
 	t := &a.Target
-	if t.Flags.Changed("tls") || t.Flags.Changed("token") {
+	path := t.SecretFile
+	hint := ""
+	switch {
+	case path == "" && t.shunsSecret:
+		return nil, exit.With(exit.Usage, useToken,
+			errors.New("the context has the cluster's secret, which this command does not take"))
+	case path == "" && t.Token == "" && t.SecretInUse() == "":
+		return nil, exit.With(exit.Denied, "to use the context's secret, omit --token and unset "+TokenVariable,
+			errors.New("the token is empty"))
+	case path == "":
+		path = t.ContextSecret
+		hint = "the context names that secret: run the command as a user who can read it, or " + useToken
+	case t.Flags.Changed("tls") || t.Flags.Changed("token"):
 		return nil, exit.Usagef("--secret-file excludes --tls and --token: the secret is all that this command needs")
+	default: // those from the environment or a context may be revoked, or another cluster's
+		t.TLS = ""
+		t.Token = ""
 	}
-	// Those from the environment or a context may be revoked, or another cluster's.
-	t.TLS = ""
-	t.Token = ""
-	holder, err := secret.OpenOperator(t.SecretFile)
+	holder, err := secret.OpenOperator(path)
 	if err != nil {
-		return nil, exit.With(exit.Usage, "", err)
+		return nil, exit.With(exit.Usage, hint, err)
 	}
 	if holder.File().Exposed {
-		a.Note("warning: every user of this machine can read the cluster's secret: run `chmod 600 %s`", t.SecretFile)
+		a.Note("warning: every user of this machine can read the cluster's secret: run `chmod 600 %s`", path)
 	}
 	return holder, nil
 }

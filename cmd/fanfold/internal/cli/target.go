@@ -33,8 +33,12 @@ type Target struct {
 	Token      string
 	Hosts      []string
 	SecretFile string
-	resolved   bool // resolve has succeeded
-	Configured bool // the address was configured, and is not the built-in default
+	// ContextSecret is the path of the context's secret, or "" if TLS or SecretFile is set. Unlike
+	// SecretFile, it is never the key of a backup, and a token takes precedence over it.
+	ContextSecret string
+	shunsSecret   bool // the command is one of commandsWithoutSecret
+	resolved      bool // resolve has succeeded
+	Configured    bool // the address was configured, and is not the built-in default
 }
 
 func (a *App) addTargetFlags(flags *pflag.FlagSet) {
@@ -92,7 +96,7 @@ func (a *App) resolve() error {
 				return exit.With(exit.Usage, "list contexts with `fanfold context list`", err)
 			}
 			a.Address = saved.Address
-			t.TLS, t.Token = cmp.Or(t.TLS, saved.TLS), cmp.Or(t.Token, saved.Token)
+			t.takeCredentials(saved)
 		}
 	}
 	t.Configured = a.Address != "" || chosen
@@ -101,6 +105,17 @@ func (a *App) resolve() error {
 	}
 	t.resolved = true
 	return nil
+}
+
+// takeCredentials fills in from a context what the flags and the environment have not given.
+func (t *Target) takeCredentials(saved contexts.Context) {
+	t.Token = cmp.Or(t.Token, saved.Token)
+	path, hasSecret := SecretOf(saved)
+	if !hasSecret {
+		t.TLS = cmp.Or(t.TLS, saved.TLS)
+	} else if t.TLS == "" && t.SecretFile == "" {
+		t.ContextSecret = path
+	}
 }
 
 // Client returns a client of the target cluster.
@@ -119,7 +134,7 @@ func (a *App) Client() (*apiclient.Client, error) {
 	var holder *secret.Holder
 	var err error
 	switch {
-	case a.Target.SecretFile != "":
+	case a.Target.SecretFile != "" || a.Target.ContextSecret != "":
 		if holder, err = a.openSecret(); err != nil {
 			return nil, err
 		}
@@ -137,10 +152,13 @@ func (a *App) Client() (*apiclient.Client, error) {
 			return nil, exit.With(exit.Usage, "check the node addresses in --address or FANFOLD_ADDR", err)
 		}
 	}
-	if holder != nil {
-		a.nodes = apiclient.NewOperator(addresses, holder)
-	} else {
+	switch {
+	case holder == nil:
 		a.nodes = apiclient.NewSecure(addresses, folder, a.Target.Token)
+	case a.Target.SecretInUse() != "":
+		a.nodes = apiclient.NewOperator(addresses, holder)
+	default:
+		a.nodes = apiclient.NewGuest(addresses, holder, a.Target.Token)
 	}
 	return a.nodes, nil
 }

@@ -87,6 +87,9 @@ directory is damaged. If a part of the data is lost, the command fails with exit
 			if _, err := os.Stat(f.files); err != nil && f.files != "" && !strings.Contains(f.files, "://") {
 				return exit.Usagef("--files must be the store that workers have in %s: %v", data.AddressVariable, err)
 			}
+			if err := checkKeyOfContext(a, to, f); err != nil {
+				return err
+			}
 			err = takeBackup(cmd.Context(), a, to, name, f)
 			if code, _ := exit.Of(err); code == exit.Failure && to.Dir == "" && errors.Is(err, os.ErrPermission) {
 				return exit.With(exit.Denied, "", err)
@@ -107,6 +110,24 @@ directory is damaged. If a part of the data is lost, the command fails with exit
 	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups",
 		"number of backups to retain in the directory")
 	return cmd
+}
+
+// checkKeyOfContext rejects an unencrypted backup through a context with a secret. That secret admits the
+// command, so its user would expect encryption, but a key must be a deliberate choice: it has to be kept.
+func checkKeyOfContext(a *cli.App, to *backupstore.Repository, f backupFlags) error {
+	const advice = "because a context supplies no key: add --secret-file %q"
+	if to.Key != nil {
+		return nil
+	}
+	_, _ = a.Client() // it finds the context; a backup that needs the client reports its error
+	switch path := a.Target.ContextSecret; {
+	case path == "":
+	case f.disk != "": // the directory may be another cluster's
+		a.Note("warning: the backup is not encrypted, "+advice, path)
+	default:
+		return exit.Usagef("the backup would not be encrypted, "+advice, path)
+	}
+	return nil
 }
 
 func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Repository, name string, f backupFlags) (err error) {

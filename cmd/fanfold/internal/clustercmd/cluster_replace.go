@@ -226,7 +226,7 @@ func sameAddressHint(old *apiv1.Node) string {
 // tokens.
 func joinCredentials(a *cli.App) string {
 	switch {
-	case a.Target.SecretFile != "":
+	case a.Target.SecretFile != "" || a.Target.ContextSecret != "":
 		return ", and --secret-file"
 	case a.Target.TLS != "":
 		return ", and --tls with a certificate from `fanfold tls add`"

@@ -3,17 +3,13 @@ package clustercmd
 import (
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
@@ -62,65 +58,6 @@ func contextListCmd(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-}
-
-func contextSetCmd(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use:     "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]",
-		Short:   "Create or update a context; the first one becomes current",
-		Example: cli.Examples("fanfold context set prod --address 10.0.0.1:7400,10.0.0.2:7400 --tls certs/alice"),
-		Args:    cli.Args(cobra.ExactArgs(1)),
-		Long: "Creates a context, or changes the given settings of one. --tls '' and --token '' clear those\n" +
-			"settings. The first context becomes the current one.",
-		RunE: func(_ *cobra.Command, args []string) error {
-			file, err := contexts.Read()
-			if err != nil {
-				return err
-			}
-			saved, given := file.Contexts[args[0]], a.Target.Flags.Changed
-			if given("address") {
-				saved.Address = a.Address
-			}
-			if given("token") {
-				saved.Token = a.Target.Token
-			}
-			if given("tls") {
-				if saved.TLS, err = certificateDir(a.Target.TLS); err != nil {
-					return err
-				}
-			}
-			if len(apiclient.Addresses(saved.Address)) == 0 {
-				return exit.Usagef("--address is required: give the host:port of one or more nodes")
-			}
-			baseURL := wire.BaseURL
-			if saved.TLS != "" {
-				baseURL = wire.SecureURL
-			}
-			for _, address := range apiclient.Addresses(saved.Address) {
-				if _, err := baseURL(address); err != nil {
-					return exit.With(exit.Usage, "", err)
-				}
-			}
-			file.Contexts[args[0]] = saved
-			if len(file.Contexts) == 1 {
-				file.Current = args[0]
-			}
-			err = file.Write()
-			return a.Done(err, "context %s saved; commands go to %s", args[0], currentTarget(file))
-		},
-	}
-}
-
-// certificateDir checks that dir contains certificates, and returns its absolute path. It returns
-// "" for "".
-func certificateDir(dir string) (string, error) {
-	if dir == "" {
-		return "", nil
-	}
-	if _, err := certs.Open(dir); err != nil {
-		return "", exit.With(exit.Usage, "", err)
-	}
-	return filepath.Abs(dir)
 }
 
 func currentTarget(file contexts.File) string {

@@ -22,6 +22,8 @@ import (
 const twoClustersAdvice = "do not remove or empty any node: nodes that lost their disks may have bootstrapped a new " +
 	"cluster beside the one that has the data; see \"Two clusters\" in docs/backup.md"
 
+const clockAdvice = "compare `date -u` on the nodes and on this machine, and correct the clock that is wrong"
+
 func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding {
 	client, err := a.Client()
 	if err != nil {
@@ -39,7 +41,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 			found.Result = Warn
 		}
 		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status, survey.Given),
-			findings(checks.Node(p.Status)))
+			findings(checks.Node(p.Status)), checkSecretFile(p))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -63,7 +65,7 @@ func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding 
 	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)},
 		checkSafeguards(newest, probes, hasTokens))
 	if hasTokens {
-		all = append(all, checkSecrets(ctx, client, probes, a.Target.SecretFile)...)
+		all = append(all, checkSecrets(ctx, client, probes, a.Target.SecretInUse())...)
 		all = append(all, checkIgnoredTokens(probes)...)
 	}
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
@@ -106,6 +108,8 @@ func checkIdentities(s apiclient.Survey) (all []Finding, foreign []string) {
 		if why := s.Foreign(m); why != "" {
 			all = append(all, Finding{about, Fail, why, twoClustersAdvice})
 			foreign = append(foreign, m.Node.GetId())
+		} else if m.WrongClock() {
+			all = append(all, Finding{about, Fail, m.Err.Error(), clockAdvice})
 		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
 			all = append(all, Finding{about, Fail,
 				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s",
@@ -121,19 +125,15 @@ func checkBootstrap(s *apiv1.ClusterStatusResponse, probes []apiclient.Probe) []
 	if len(absent) == 0 {
 		return nil
 	}
-	var running, down, differing []string
+	var running, down, next []string
 	for _, id := range absent {
-		if host, _, hasReason := strings.Cut(id, " "); hasReason {
-			differing = append(differing, host)
+		if host, reason, hasReason := strings.Cut(id, " "); hasReason {
+			next = append(next, absenceAdvice(host, reason))
 		} else if slices.ContainsFunc(probes, func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id }) {
 			running = append(running, id)
 		} else {
 			down = append(down, id)
 		}
-	}
-	var next []string
-	if len(differing) > 0 {
-		next = append(next, "give "+strings.Join(differing, ", ")+" the same secret file and --hosts as this node")
 	}
 	if len(down) > 0 {
 		next = append(next, "start "+strings.Join(down, ", ")+"; if the cluster has run before, they may have its data")
@@ -147,12 +147,27 @@ func checkBootstrap(s *apiv1.ClusterStatusResponse, probes []apiclient.Probe) []
 		"has no data, and waits for " + strings.Join(absent, ", "), strings.Join(next, "; ")}}
 }
 
+// absenceAdvice returns what to do about a peer that responds, but prevents a bootstrap.
+func absenceAdvice(host, reason string) string {
+	switch reason {
+	case checks.AbsentOtherClock:
+		return "compare `date -u` on " + host + " and on this node, and correct the clock that is wrong"
+	case checks.AbsentOtherCluster:
+		return "correct the name " + host + " in DNS, or this node's --hosts or --peers; " +
+			"leave the node that answers there as it is"
+	}
+	return "give " + host + " the same secret file and --hosts as this node"
+}
+
 // checkProbe reports whether a node responded and, if not, the likely cause.
 func checkProbe(p apiclient.Probe) Finding {
 	about := "node " + p.Address
 	if p.Err == nil {
 		return Finding{about, Pass,
 			fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
+	}
+	if p.WrongClock() {
+		return Finding{about, Fail, p.Err.Error(), clockAdvice}
 	}
 	if info := errorinfo.Of(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}

@@ -41,6 +41,25 @@ func checkSecrets(ctx context.Context, client *apiclient.Client, nodes []apiclie
 	return all
 }
 
+// checkSecretFile reports a node that may be unable to restart. It keeps running with the secrets that
+// it last read, so nothing else shows the damage.
+func checkSecretFile(p apiclient.Probe) []Finding {
+	f := Finding{About: "secret file of " + p.Status.GetNodeId()}
+	switch p.SecretFile {
+	case secret.FileUnusable:
+		f.Result = Warn
+		f.Says = "is missing, unreadable or damaged, so the node could not restart"
+		f.Next = "do not restart the node: copy the file from another node; its log has the details"
+	case secret.FileCopied:
+		f.Result = Pass
+		f.Says = "not checked: the unit has a copy"
+		f.Next = "before a restart, check that `fanfold secret ca /etc/fanfold/secret` succeeds on that machine"
+	default:
+		return nil
+	}
+	return []Finding{f}
+}
+
 func secretsAt(ctx context.Context, client *apiclient.Client, address string) (ids string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

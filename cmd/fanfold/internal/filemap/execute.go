@@ -25,6 +25,9 @@ const (
 	notStarted  = 127              // as in shells, for a command that cannot be started
 )
 
+// functionAdvice is for users of GNU parallel, which finds exported functions by itself.
+const functionAdvice = ` (to run a shell function, export it and use bash -c 'NAME "$1"' _ {})`
+
 // exitStatus describes how one run of the command ended.
 type exitStatus struct {
 	Started  time.Time     `json:"started"`
@@ -72,6 +75,9 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 		end.Code = notStarted
 		end.Final = true
 		end.State = "cannot start the command: " + err.Error()
+		if errors.Is(err, exec.ErrNotFound) {
+			end.State += functionAdvice
+		}
 		end.canceled = ctx.Err() != nil
 		return args, end
 	}

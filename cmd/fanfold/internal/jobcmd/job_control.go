@@ -173,36 +173,21 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
 			value, err := upload(cmd.Context(), a, client, namespace, doc)
 			if err != nil {
 				return err
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
 				&apiv1.ChangeInputRequest{Id: id, Namespace: namespace, Step: step, Input: value})
+			if note := answer.GetNote(); note != "" {
+				a.Note("warning: %s", output.Plain(note))
+			}
 			return a.Done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 		})
 	cmd.Example = cli.Examples(`fanfold job change 01M84AC5 -i '{"order":42}'`)
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
-	return cmd
-}
-
-func jobCancelCmd(a *cli.App) *cobra.Command {
-	var reason string
-	cmd := onJobWithPreview(a, "cancel", "cancel ID", "Cancel a job",
-		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelJob,
-				&apiv1.CancelJobRequest{Id: id, Namespace: namespace, Reason: reason})
-			switch answer.GetState() {
-			case "SUCCESS":
-				return a.Done(err, "job %s is SUCCESS: it had already succeeded, so nothing was canceled", id)
-			case "FAILURE":
-				return a.Done(err, "job %s is FAILURE: it had already failed, so nothing was canceled", id)
-			}
-			return a.Done(err, "job %s is %s", id, answer.GetState())
-		})
-	cmd.Example = cli.Examples("fanfold job cancel 01M84AC5 --reason 'duplicate order'")
-	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
 	return cmd
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 const (
@@ -27,7 +28,8 @@ var errInputTooLarge = errors.New("it is larger than 256 KiB; in Go, Client.Read
 type inputBuffer struct{ doc []byte }
 
 func (b *inputBuffer) Write(p []byte) (int, error) {
-	if len(b.doc)+len(p) > maxShownInput {
+	if room := maxShownInput - len(b.doc); len(p) > room {
+		b.doc = append(b.doc, p[:room]...)
 		return 0, errInputTooLarge
 	}
 	b.doc = append(b.doc, p...)
@@ -52,6 +54,30 @@ func readJobInput(ctx context.Context, a *cli.App, client *apiclient.Client, job
 	}
 	if err != nil {
 		a.Note("warning: the input is not shown: %s", output.Plain(err.Error()))
+		return nil
+	}
+	return line.Bytes()
+}
+
+// readRunInput returns the input of the current run, on one line, if a job is one function that has
+// continued as new. That is what `job retry --input` corrects. Otherwise it returns nil.
+func readRunInput(ctx context.Context, client *apiclient.Client, job *apiv1.JobStatus) json.RawMessage {
+	steps := job.GetSteps()
+	if len(steps) != 1 || !steps[0].GetFunction() {
+		return nil
+	}
+	page, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJournal,
+		&apiv1.ListJournalRequest{Id: job.GetId(), Namespace: job.GetNamespace(), PageSize: 1})
+	if page.GetRun() == 0 {
+		return nil
+	}
+	var input inputBuffer
+	var line bytes.Buffer
+	err := client.ReadValue(ctx, &input, &apiv1.ReadValueRequest{
+		Id: job.GetId(), Namespace: job.GetNamespace(),
+		What: &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: steps[0].GetName(), Number: 1}},
+	})
+	if err != nil || json.Compact(&line, input.doc) != nil {
 		return nil
 	}
 	return line.Bytes()

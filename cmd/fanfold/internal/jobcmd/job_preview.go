@@ -27,9 +27,11 @@ func onJobWithPreview(
 		warnOfJob(cmd.Context(), a, client, namespace, action, id)
 		return act(cmd, client, namespace, id)
 	})
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the effects on related jobs, and change nothing")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, jobDryRunUsage)
 	return cmd
 }
+
+const jobDryRunUsage = "show the effects on related jobs, and change nothing"
 
 func warnOfJob(ctx context.Context, a *cli.App, client *apiclient.Client, namespace string, b bulkAction, id string) {
 	ctx, cancel := context.WithTimeout(ctx, cli.WarningTimeout)

@@ -24,19 +24,16 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 
 func jobRetryCmd(a *cli.App) *cobra.Command {
 	var dryRun, resend bool
-	var from, input string
+	var from, input, step string
+	var noEffect []string
 	cmd := onJob(a, "retry ID [-i JSON|@FILE|-] [--from ENTRY]", "Retry a failed or canceled job, or rewind a held one",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if resend && from == "" {
 				return exit.Usagef("--resend needs --from")
 			}
-			if cmd.Flags().Changed("input") {
-				if from != "" {
-					return exit.Usagef("--input and --from are mutually exclusive, because the journal was made " +
-						"from the old input: use `fanfold job fork`")
-				}
-				request := &apiv1.RetryJobWithInputRequest{Id: id, Namespace: namespace}
-				return retryWithInput(cmd.Context(), a, client, request, input, dryRun)
+			if flags := cmd.Flags(); flags.Changed("input") || flags.Changed("step") || flags.Changed("no-effect") {
+				request := &apiv1.RetryJobWithInputRequest{Id: id, Namespace: namespace, Step: step, NoEffect: noEffect}
+				return repair(cmd, a, client, request, input, dryRun)
 			}
 			if dryRun {
 				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
@@ -51,16 +48,13 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
 			if err == nil && from != "" && answer.GetFromEntry() == 0 {
 				return errors.New("the leader runs an older version, and has made a plain retry: --from needs an upgraded cluster")
 			}
-			warnOfRetry(a, answer)
-			if top := answer.GetResumed(); top != "" {
-				return a.Done(err, "job %s is %s, and will resume job %s", top, answer.GetState(), id)
-			}
-			return a.Done(err, "job %s is %s", id, answer.GetState())
+			return reportRetry(a, id, answer, err)
 		})
 	cmd.Example = cli.Examples(
 		"fanfold job retry 01M84AC5 --dry-run",
 		"fanfold job retry 01M84AC5",
 		"fanfold job retry 01M84AC5 -i @corrected.json",
+		"fanfold job retry 01M84AC5 --step ship -i @corrected.json",
 		"fanfold job retry 01M84AC5 --from ship",
 	)
 	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:
@@ -72,9 +66,10 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
   RUN     The step runs from its start: it has not run yet, it was compensated, or it comes
           after a step that had succeeded and runs again. Its idempotency key is new.
 
-With --input, the job gets a corrected input. A step whose input changes starts clean under a new
-key, so the retry is rejected unless that step never started, was compensated, or was rejected with a
-permanent error at its only attempt. Steps that succeeded keep their results.
+With --input, the job gets a corrected input. Steps and journal entries that succeeded keep their
+results. A step whose input changes runs under a new key, so it must not have had its effect. If the
+retry is rejected, the error says what to do: correct one step's own input with --step, or look up a
+key and confirm with --no-effect that nothing has happened under it.
 
 A job cannot be retried while it is being compensated, while another job holds its unique key, or
 while its schedule's overlap policy forbids it. The key and the schedule of a child job are those
@@ -89,31 +84,12 @@ is held, unless you pass --resend. In a job that was compensated, all steps that
 keys, and the messages after the first compensated step are sent again.`
 	cmd.Flags().StringVarP(&input, "input", "i", "",
 		"corrected input: JSON, @FILE, or - for stdin (default: the job's input)")
+	cmd.Flags().StringVar(&step, "step", "", "give --input to this step, which reads an earlier result")
+	cmd.Flags().StringArrayVar(&noEffect, "no-effect", nil,
+		"confirm that this `step` had no effect, after you have looked up its key (repeatable)")
 	rewindFlags(cmd, &from, &resend)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
-}
-
-// retryWithInput completes a request with the value of --input, and sends or previews it.
-func retryWithInput(
-	ctx context.Context, a *cli.App, client *apiclient.Client, q *apiv1.RetryJobWithInputRequest,
-	input string, dryRun bool,
-) error {
-	if strings.TrimSpace(input) == "" { // probably an unset variable, which must not erase the input
-		return exit.Usagef("--input is empty: give a JSON document, or leave the flag out")
-	}
-	doc, err := a.ReadInput(input)
-	if err != nil {
-		return err
-	}
-	q.Input = &apiv1.Value{Inline: doc}
-	if dryRun {
-		preview := &apiv1.PreviewRerunRequest{Id: q.Id, Namespace: q.Namespace, RetryInput: q.Input}
-		return previewRerun(ctx, a, client, preview)
-	}
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.RetryJobWithInput, q)
-	warnOfRetry(a, answer)
-	return a.Done(err, "job %s is %s", q.Id, answer.GetState())
 }
 
 // checkCanResend asks before the retry, because an older node would ignore --resend. It would then
@@ -131,6 +107,15 @@ func checkCanResend(ctx context.Context, client *apiclient.Client) error {
 func rewindFlags(cmd *cobra.Command, from *string, resend *bool) {
 	cmd.Flags().BoolVar(resend, "resend", false, "with --from, also send messages that differ from those already sent")
 	cmd.Flags().StringVar(from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
+}
+
+// reportRetry prints the outcome of a retry of the job with the given ID.
+func reportRetry(a *cli.App, id string, answer *apiv1.RetryJobResponse, err error) error {
+	warnOfRetry(a, answer)
+	if top := answer.GetResumed(); top != "" {
+		return a.Done(err, "job %s is %s, and will resume job %s", top, answer.GetState(), id)
+	}
+	return a.Done(err, "job %s is %s", id, answer.GetState())
 }
 
 func warnOfRetry(a *cli.App, answer *apiv1.RetryJobResponse) {
@@ -177,6 +162,7 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 					return err
 				}
 				request.Input = &apiv1.Value{Inline: doc}
+				warnOfPlainText(cmd.Context(), a, client, namespace, id, doc)
 			}
 			for _, r := range results {
 				step, value, _ := strings.Cut(r, "=")
@@ -211,9 +197,9 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. Without --from, every step
 runs again.
 
-The original lists its forks, and a retry of it warns of them. If the fork repairs a failed job,
-pass --replace: the original then leaves the dead-letter queue, and can no longer be retried. To
-correct only the input, use "fanfold job retry --input" instead.
+To repair a failed job, use "fanfold job retry --input" instead: a fork has new idempotency keys, and
+lacks the original's unique key, job key, batch and signals. The original lists its forks, and a retry
+of it warns of them. With --replace, it leaves the dead-letter queue, and can no longer be retried.
 
 The fork reuses the result of every step that succeeded, except the given step, compensated
 steps, and the steps that come after either. All other steps run from their start. A branch that

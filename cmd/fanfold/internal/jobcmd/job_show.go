@@ -37,6 +37,10 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 			if input != nil {
 				members["input"] = input
 			}
+			if runInput := readRunInput(cmd.Context(), client, job); runInput != nil {
+				members["runInput"] = runInput
+				input = runInput
+			}
 			if len(reports) > 0 {
 				members["mapreduce"] = reports
 			}
@@ -52,8 +56,10 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 				for _, journal := range journals {
 					journalRows(rows, journal.Message.(*apiv1.ListJournalResponse))
 				}
+				running := runningSplits(cmd.Context(), a, client, job)
 				for _, report := range reports {
 					mapReduceRows(rows, report)
+					runningSplitRows(rows, running[report.Name])
 				}
 				if len(exported.Noticed) > 0 {
 					rows.Add()

@@ -6,7 +6,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/dashboard/items"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -16,8 +20,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// partitionsShown is how many of the largest partitions `job show` lists.
-const partitionsShown = 5
+// How many of the largest partitions, and of the running splits, `job show` lists.
+const (
+	partitionsShown = 5
+	splitsShown     = 5
+)
 
 // newTracker returns a tracker that computes the progress bars of a job.
 func newTracker(client *apiclient.Client, namespace, id string) *progress.Tracker {
@@ -68,6 +75,60 @@ func noticeRows(rows *output.Rows, c mrstats.Counters) {
 	}
 }
 
+// runningSplits returns the map tasks that have run longest, by the name of their map-reduce. A
+// mapper that hangs is never among the finished splits.
+func runningSplits(
+	ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus,
+) map[string][]*apiv1.Attempt {
+	all := map[string][]*apiv1.Attempt{}
+	for _, m := range mrstats.Find(job) {
+		running, err := items.LongestRunning(ctx, itemsAPI{client}, job.GetId(), job.GetNamespace(), m.Map)
+		if err != nil {
+			fmt.Fprintf(a.Err, "note: cannot list the running splits of %s: %v\n", m.Name, err)
+		}
+		all[m.Name] = running[:min(len(running), splitsShown)]
+	}
+	return all
+}
+
+// itemsAPI implements items.API with the command line's retries.
+type itemsAPI struct{ client *apiclient.Client }
+
+func (i itemsAPI) ListTasks(
+	ctx context.Context, q *connect.Request[apiv1.ListTasksRequest],
+) (*connect.Response[apiv1.ListTasksResponse], error) {
+	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListTasks, q.Msg)
+	return connect.NewResponse(answer), err
+}
+
+func (i itemsAPI) ListAttempts(
+	ctx context.Context, q *connect.Request[apiv1.ListAttemptsRequest],
+) (*connect.Response[apiv1.ListAttemptsResponse], error) {
+	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListAttempts, q.Msg)
+	return connect.NewResponse(answer), err
+}
+
+func runningSplitRows(rows *output.Rows, running []*apiv1.Attempt) {
+	if len(running) > 0 {
+		rows.Add()
+		rows.Add("RUNNING SPLIT", "TIME", "WORKER")
+	}
+	for _, a := range running {
+		rows.Add(a.GetShard(), output.Millis(max(time.Now().UnixMilli()-a.GetBeganMs(), 0)), a.GetWorker())
+	}
+}
+
+// skewText describes the largest partition. It has the largest key once its reducer has finished.
+func skewText(r mrstats.Report) string {
+	text := fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions))
+	largest := slices.MaxFunc(r.Partitions,
+		func(a, b mrstats.Partition) int { return cmp.Compare(a.Records, b.Records) })
+	if largest.Input == "" {
+		return text
+	}
+	return text + ", with " + largest.Input
+}
+
 func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
@@ -88,7 +149,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 		rows.Add("median split", output.Millis(r.MedianSplitMS))
 	}
 	if r.Skew > 0 && len(r.Partitions) > 1 {
-		rows.Add("skew", fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions)))
+		rows.Add("skew", skewText(r))
 	}
 	if r.Incomplete && r.Counters.RecordsRead == 0 && r.Counters.RecordsWritten == 0 {
 		return

@@ -79,6 +79,9 @@ func ParseBytes(text string) (uint64, error) {
 		}
 	}
 	wrong := fmt.Errorf("invalid size %q: expected a number of bytes, or a size such as 100kB, 100MB or 2GB", given)
+	if strings.HasSuffix(text, "KB") { // which some tools take for 1,000 bytes, and others for 1,024
+		return 0, fmt.Errorf("%w (write kB or KiB, not KB)", wrong)
+	}
 	if scale == 1 {
 		n, err := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(text, "B")), 10, 64)
 		if err != nil {

@@ -152,7 +152,10 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 	}
 	if cmd.Flags().Changed("split-size") {
 		size, err := output.ParseBytes(splitSize)
-		if err != nil || size < minSplitSize || size > 1e15 {
+		if err != nil {
+			return exit.Usagef("--split-size: %v", err)
+		}
+		if size < minSplitSize || size > 1e15 {
 			return exit.Usagef("invalid --split-size %q: expected a size of at least 1kB, such as 64MB", splitSize)
 		}
 		c.SplitBytes = int64(size)

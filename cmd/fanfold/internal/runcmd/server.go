@@ -56,7 +56,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 			}
 			warnOfEmptyVariables(a, settings)
 			if len(hosts) > 0 {
-				err = applyHosts(cmd.Context(), &config, hosts, cmd.Flags().Changed)
+				err = applyHosts(cmd.Context(), a, &config, hosts, cmd.Flags().Changed)
 			} else if err = cli.Required(cmd, "id", "data"); err == nil {
 				config.Peers, err = cli.ParsePeers(peers)
 			}

@@ -1,0 +1,18 @@
+package jobcmd
+
+import (
+	"testing"
+
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
+)
+
+func TestSkewText_NamesTheKeyOfTheLargestPartition(t *testing.T) {
+	report := mrstats.Report{Skew: 1.8, Partitions: []mrstats.Partition{
+		{Records: 1, Task: mrstats.Task{Input: "key a (1 record)"}},
+		{Records: 9, Task: mrstats.Task{Input: "key b (8 records)"}},
+	}}
+	const want = "1.80 (the largest of 2 partitions over their mean), with key b (8 records)"
+	if got := skewText(report); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
