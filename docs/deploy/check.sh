@@ -1,16 +1,24 @@
 #!/usr/bin/env bash
-# Has the files beside it checked by the programs that read them. It needs no container engine, no cluster and no registry.
+# Has the files beside it checked by the programs that read them, and follows the manual's recipes with
+# them. It needs no container engine and no registry.
 #
-#   docs/deploy/check.sh [unit] [compose] [kubernetes] [image]        all of them by default
+#   docs/deploy/check.sh [CHECK...]        all of them by default
 #
 #   unit        needs Debian's systemd
+#   alerts      needs promtool
+#   package     needs dpkg, and the history of the repository
+#   guide       needs nginx, haproxy, prometheus and openssl
 #   compose     needs conda-forge's docker-compose
-#   kubernetes  needs conda-forge's etcd, kubernetes-server and kubernetes-client, and openssl
+#   kubernetes  needs conda-forge's etcd, kubernetes-server, kubernetes-client and seaweedfs, and openssl
 #   image       needs root, and Debian's buildah and iproute2
+#
+# package, guide, compose and kubernetes test the fanfold on the PATH. The last three also need root
+# or sudo, iproute2 and curl.
 #
 # PORT is the first of three on 127.0.0.1 that are free.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. .ci/lib
 
 work="$(mktemp -d)"
 port="${PORT:-22379}"
@@ -37,6 +45,14 @@ await() {
 	return 1
 }
 
+# follow_recipes PATTERN runs tests that create network namespaces.
+follow_recipes() {
+	local binary
+	binary="$(realpath "$(command -v fanfold)")"
+	go_test -exec "$(printf "'%s' " "${as_root[@]}")" -tags pebblegozstd,full ./jepsen-lite/recipes -count 1 -v \
+		-timeout 30m -run "$1" -fanfold "$binary"
+}
+
 # In a root of its own, so that the units of this machine have no say.
 check_unit() {
 	for unit in fanfold{,-backup}.service; do
@@ -48,14 +64,83 @@ check_unit() {
 	silent systemd-analyze verify --root="$work/root" fanfold{,-backup}.service
 }
 
-check_compose() {
-	local compose=(docker compose)
-	! command -v docker-compose >/dev/null || compose=(docker-compose)
-	silent "${compose[@]}" -f docs/deploy/compose.yaml config --quiet
+# The optional part of FanfoldBackupBehind, enabled as alerts.md says. Only "never" lacks a backup: "new"
+# has just been created, "gap" has restarted, and "down" has another alert.
+check_alerts() {
+	sed -E 's/^( +)#(or|unless) /\1\2 /' docs/deploy/fanfold-alerts.yml >"$work/enabled.yml"
+	cat >"$work/alerts_test.yml" <<-'END'
+		rule_files: [enabled.yml]
+		tests:
+		  - input_series:
+		      - {series: 'fanfold_node_info{job="never"}', values: 1x60}
+		      - {series: 'fanfold_node_info{job="new"}', values: _x40 1x20}
+		      - {series: 'fanfold_node_info{job="down"}', values: 1x40}
+		      - {series: 'fanfold_node_info{job="gap"}', values: 1x60}
+		      - {series: 'fanfold_restorable_until_timestamp_seconds{job="gap"}', values: 0+60x45 stale}
+		    interval: 1m
+		    promql_expr_test:
+		      - expr: count by (job) (ALERTS{alertname="FanfoldBackupBehind", alertstate="firing"})
+		        eval_time: 1h
+		        exp_samples: [{labels: '{job="never"}', value: 1}]
+	END
+	promtool test rules "$work/alerts_test.yml"
 }
 
-# An API server takes the manifests, and its controllers make pods of them, in a namespace of the strictest kind. No pod runs.
+# build_package VERSION SCRIPT runs only the packaging of a release.sh, which would take minutes to compile.
+build_package() {
+	mkdir "$work/$1"
+	ln -s "$(command -v fanfold)" "$work/$1/fanfold"
+	env version="$1" work="$work/$1" out="$work" SOURCE_DATE_EPOCH=0 DEB_COMPRESSION=none bash -euc "
+		copy_manual() { :; }
+		$(sed -n '/^package() {/,/^}/p' <<<"$2")
+		package all '$work/$1/fanfold'"
+}
+
+# Without a terminal, as in a scripted upgrade, a question about /etc/fanfold.env makes dpkg fail.
+check_package() {
+	local root="$work/machine" old="$work/fanfold_0.8.0_all.deb" new="$work/fanfold_99_all.deb" edit force
+	local settings="$root/etc/fanfold.env"
+	local dpkg=(env "PATH=$PATH:/usr/sbin:/sbin" dpkg --root="$root" --log="$work/dpkg.log"
+		"--force-not-root,script-chrootless" "--refuse-confold,confdef") # whatever this machine has configured
+	build_package 0.8.0 "$(git show 91878987:docs/deploy/release.sh)"
+	build_package 99 "$(cat docs/deploy/release.sh)"
+	mkdir -p "$root"/var/lib/dpkg/{info,updates}
+	touch "$root/var/lib/dpkg/status"
+	for edit in "" HOSTS=x,y,z; do
+		for force in --refuse-confnew --force-confnew; do
+			"${dpkg[@]}" -i "$old"
+			[ -z "$edit" ] || echo "$edit" >>"$settings"
+			cp "$settings" "$work/settings"
+			"${dpkg[@]}" "$force" -i "$new" </dev/null
+			cmp "$work/settings" "$settings"
+			"${dpkg[@]}" -i "$old" </dev/null # a rollback
+			cmp "$work/settings" "$settings"
+			"${dpkg[@]}" --purge fanfold
+		done
+	done
+	"${dpkg[@]}" -i "$new"
+	grep -x '#HOSTS=a,b,c' "$settings"
+	"${dpkg[@]}" --purge fanfold
+	[ ! -e "$settings" ]
+}
+
+check_guide() {
+	follow_recipes TestGuide
+}
+
+check_compose() {
+	silent docker-compose -f docs/deploy/compose.yaml config --quiet
+	silent docker-compose -f docs/deploy/compose-secure.yaml config --quiet
+	follow_recipes TestCompose
+}
+
 check_kubernetes() {
+	validate_manifests
+	follow_recipes TestKubernetes
+}
+
+# An API server takes the manifests, and its controllers make pods of them, in a namespace of the strictest kind.
+validate_manifests() {
 	local token
 	token="$(openssl rand -hex 16)"
 	echo "$token,check,check,system:masters" >"$work/tokens"
@@ -80,7 +165,9 @@ check_kubernetes() {
 	started+=($!)
 	"${kubectl[@]}" label namespace check pod-security.kubernetes.io/{enforce,warn}=restricted
 	"${kubectl[@]}" apply --validate=strict --warnings-as-errors --dry-run=server -f docs/deploy/kubernetes.yaml
-	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f docs/deploy/kubernetes-restore.yaml
+	for file in kubernetes-{restore,secure-restore,secure}.yaml; do
+		"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f "docs/deploy/$file"
+	done
 	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -k docs/deploy
 	"${kubectl[@]}" wait --timeout 3m --for 'jsonpath={.status.expectedPods}=3' poddisruptionbudget/fanfold
 	await "${kubectl[@]}" get pod/fanfold-{0,1,2} persistentvolumeclaim/data-fanfold-{0,1,2}
@@ -112,9 +199,10 @@ check_image() {
 	stop
 }
 
-[ $# -gt 0 ] || set -- unit compose kubernetes image
+checks=(unit alerts package guide compose kubernetes image)
+[ $# -gt 0 ] || set -- "${checks[@]}"
 for what; do
-	declare -F "check_$what" >/dev/null || { echo "$what: say unit, compose, kubernetes or image" >&2 && exit 2; }
+	declare -F "check_$what" >/dev/null || { echo "$what: say one of ${checks[*]}" >&2 && exit 2; }
 	"check_$what"
 	echo "$what: good"
 done

@@ -51,14 +51,29 @@ package() { # ARCHITECTURE BINARY
 	install -D -m 644 docs/deploy/systemd-tls.conf "$root/usr/share/fanfold/systemd-tls.conf"
 	install -D -m 644 /dev/stdin "$root/usr/share/bash-completion/completions/fanfold" < <("$work/fanfold" completion bash)
 	install -d -m 755 "$root/etc/fanfold" # for the secret
-	install -D -m 644 /dev/stdin "$root/etc/fanfold.env" <<-'END'
+	install -D -m 644 /dev/stdin "$root/usr/share/fanfold/fanfold.env" <<-'END'
 		# Settings for this node. After editing, run: systemctl enable --now fanfold
+		# List the host names of all nodes, and put the cluster's secret in /etc/fanfold/secret.
+		#HOSTS=a,b,c
+
+		# Without HOSTS, the node has no secret, and uses these settings instead.
 		ID=n1
 		HOST=127.0.0.1
 		# Identical on all nodes: n1=10.0.0.1:7401/10.0.0.1:7400,n2=... Leave empty for a single node.
 		PEERS=
 	END
-	install -D -m 644 /dev/stdin "$root/DEBIAN/conffiles" <<<"/etc/fanfold.env"
+	# Every cluster has edited /etc/fanfold.env. If it were a conffile, any change to the text above
+	# would make dpkg stop an upgrade with a question, and one answer would delete the node's settings.
+	install -D -m 755 /dev/stdin "$root/DEBIAN/postinst" <<-'END'
+		#!/bin/sh -e
+		if [ "$1" = configure ] && [ ! -e "$DPKG_ROOT/etc/fanfold.env" ] && [ ! -L "$DPKG_ROOT/etc/fanfold.env" ]; then
+		  install -m 644 "$DPKG_ROOT/usr/share/fanfold/fanfold.env" "$DPKG_ROOT/etc/fanfold.env"
+		fi
+	END
+	install -D -m 755 /dev/stdin "$root/DEBIAN/postrm" <<-'END'
+		#!/bin/sh -e
+		[ "$1" != purge ] || rm -f "$DPKG_ROOT/etc/fanfold.env"
+	END
 	install -D -m 644 /dev/stdin "$root/DEBIAN/control" <<-END
 		Package: fanfold
 		Version: $(tr - '~' <<<"$version")
