@@ -47,6 +47,7 @@ const layers = `
 	fsm, cluster                        <  fsm/fsmtest
 	sdk, sdk/embedded                   <  docs/examples
 	sdk                                 <  cmd/fanfold-peer
+	sdk/durablevet                      <  cmd/durablevet
 	sdk, cluster, sdk/sdktest, docs/examples  <  jepsen-lite
 	jepsen-lite                         <  cmd/fanfold
 `
@@ -106,6 +107,7 @@ var bans = []ban{
 	{layer: "engine", what: []string{"net/...", "os", "connectrpc.com/...", "github.com/hashicorp/..."}, why: "the engine runs over its Log interface, so that tests run it without Raft and without ports"},
 	{layer: "sdk/webhook", what: []string{"outside"}, why: "a receiver of webhooks may import it, and needs only the standard library"},
 	{layer: "sdk", what: []string{"github.com/hashicorp/...", "github.com/cockroachdb/...", "go.etcd.io/..."}, why: "users of the SDK pay for an HTTP client, not for a database"},
+	{layer: "sdk", what: []string{"golang.org/x/tools/..."}, why: "only sdk/durablevet analyzes source code"},
 	{layer: "docs/examples", what: []string{"github.com/hashicorp/...", "github.com/cockroachdb/...", "go.etcd.io/..."}, why: "examples are what a user writes"},
 }
 
@@ -352,6 +354,9 @@ func TestImports_ViolationsAreFound(t *testing.T) {
 		{"sdk/a.go", `package sdk; import "` + inside + `sdk/sdktest"`, "layer sdk is not above sdk/sdktest"},
 		{"sdk/inner/a.go", `package inner; import "` + inside + `fsm/fsmpb"`, "layer sdk is not above fsm/fsmpb"},
 		{"sdk/a.go", `package sdk; import "github.com/cockroachdb/pebble/v2"`, "not for a database"},
+		{"sdk/a.go", `package sdk; import "` + inside + `sdk/durablevet"`, "layer sdk is not above sdk/durablevet"},
+		{"cmd/fanfold/a.go", `package main; import "` + inside + `sdk/durablevet"`, "not above sdk/durablevet"},
+		{"sdk/a.go", `package sdk; import "golang.org/x/tools/go/analysis"`, "only sdk/durablevet"},
 		{"sdk/sdktest/a.go", `package sdktest; import "` + inside + `cluster"`, ""},
 		{"docs/examples/chain/a.go", `package chain; import "` + inside + `sdk/sdktest"`, "layer docs/examples is not above sdk/sdktest"},
 		{"docs/examples/chain/a.go", `package chain; import "` + inside + `docs/examples/local"`, ""},

@@ -42,6 +42,9 @@ var releasedPaths = map[string]string{
 	"migrate/celery.md#base-classes":                   "the errors of the Python SDK",
 	"operations.md#disk-space":                         "fanfold doctor",
 	"reference/limits.md#shared-limits":                "fanfold doctor",
+	"security.md#changing-the-secret":                  "the command that creates a secret",
+	"security.md#evicting-a-compromised-machine":       "the command that removes a node",
+	"security.md#the-cluster-secret":                   "a node that lacks its secret",
 }
 
 // citedPages are further pages that the comments and examples of releases name.

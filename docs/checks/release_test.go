@@ -82,7 +82,8 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "root/var/lib/dpkg/status"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run("dpkg", "--root="+filepath.Join(dir, "root"), "--force-not-root", "--force-architecture", "-i", one("*.deb"))
+	run("dpkg", "--root="+filepath.Join(dir, "root"), "--force-not-root,architecture,script-chrootless",
+		"-i", one("*.deb"))
 	if got := run(one("root/usr/bin/fanfold"), "version"); got != version {
 		t.Errorf("the package has %q, the archive %q", got, version)
 	}
