@@ -28,7 +28,7 @@ jobs:
           - cgo race dependencies arm release install
           - tables mapreduce streaming
           - python conformance dotnet bullmq sidekiq openapi peers
-          - proxies dashboard agent shop
+          - proxies deploy dashboard agent shop ledger
           - requests queues keys functions
           - faults restored simulation operator unfixed procedures secret membership
     steps:
