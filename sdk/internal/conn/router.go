@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -138,8 +139,10 @@ func (r *Router) search(caller context.Context) string {
 	var follower leaderView
 	var failure error
 	alive, answered := false, 0
+	views := make([]leaderView, len(r.cfg.URLs))
 	for range r.cfg.URLs {
 		o := <-answers
+		views[o.url] = o
 		switch {
 		case o.err != nil && !connect.IsWireError(o.err) && wire.BusyOf(o.err) == nil:
 			// prefer a timeout: that node may still respond
@@ -171,10 +174,28 @@ func (r *Router) search(caller context.Context) string {
 	if follower.leader != "" {
 		r.relayThrough(follower)
 	}
+	if answered == 0 {
+		r.avoidHungDial(views)
+	}
 	if !alive && caller.Err() == nil {
 		r.cfg.OnSearch(failure)
 	}
 	return r.current()
+}
+
+// avoidHungDial changes the fallback of a failed search if its address has not even accepted a
+// connection, while another has. A call would wait there for its whole timeout. The other node may
+// only be slow: a follower takes as long as a search to reject an unknown token.
+func (r *Router) avoidHungDial(views []leaderView) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fallback := views[r.next]
+	if fallback.connected || !errors.Is(fallback.err, context.DeadlineExceeded) {
+		return
+	}
+	if i := slices.IndexFunc(views, func(o leaderView) bool { return o.connected }); i >= 0 {
+		r.next = i
+	}
 }
 
 // acceptLeader switches to a configured node that has reported itself as the leader.
@@ -234,17 +255,21 @@ type leaderView struct {
 	leader  string // the leader's advertised address; "" if unknown
 	cluster string
 	proxied bool // the request went through a proxy
+	// connected reports, of a failed request, that the address has accepted a connection.
+	connected bool
 }
 
 func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
-	m, err := r.cfg.Status(ctx, base)
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	m, err := r.cfg.Status(httptrace.WithClientTrace(ctx, trace), base)
 	if _, known := r.pathTo(hostOf(base)); !known && connect.CodeOf(err) == connect.CodeUnauthenticated {
 		// The rejection does not say whether there is a proxy. One that buffers requests would hold a
 		// stream back, and the caller would never see that its credentials are the problem.
 		r.notePath(base, true)
 	}
 	if err != nil {
-		return leaderView{url: url, err: err}
+		return leaderView{url: url, err: err, connected: connected.Load()}
 	}
 	r.notePath(base, m.Proxied)
 	return leaderView{

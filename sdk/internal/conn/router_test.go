@@ -2,6 +2,7 @@ package conn
 
 import (
 	"context"
+	"net/http/httptrace"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,4 +57,28 @@ func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRoute_PrefersASlowNodeToAnAddressThatNeverConnects(t *testing.T) {
+	const slow = "http://slow:1"
+	synctest.Test(t, func(t *testing.T) {
+		r := NewRouter(t.Context(), Config{
+			URLs: []string{"http://dropped:1", slow, "http://dropped:2"},
+			Status: func(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error) {
+				if base == slow {
+					httptrace.ContextClientTrace(ctx).GotConn(httptrace.GotConnInfo{})
+				}
+				<-ctx.Done()
+				return nil, ctx.Err()
+			},
+			OnSearch: func(error) {},
+		})
+		for i := range 3 {
+			base := r.Pick(t.Context())
+			if base != slow {
+				t.Errorf("try %d goes to %s, want %s", i, base, slow)
+			}
+			r.Forget(base)
+		}
+	})
 }
