@@ -9,6 +9,7 @@ import functools
 import inspect
 import json
 import logging
+import time
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
 
@@ -27,9 +28,12 @@ from ._retry import matches
 from ._sent_by_name import complete_failure
 from ._task import Task
 from ._values import INLINE_MAX, document, value_of
+from ._wire import on_retry
 
 _log = logging.getLogger("fanfold")
 _POLICY_TIMEOUT = 2.0
+_UPLOAD_WARN_AFTER = 15.0  # longer than a failover
+_UPLOAD_WARN_EVERY = 60.0
 
 Message = dict[str, Any]
 
@@ -39,6 +43,22 @@ class _Ended(Exception):
 
     def __init__(self, outcome: Outcome) -> None:
         self.outcome = outcome
+
+
+class _UploadWarning:
+    """Warns while the upload of a result keeps failing, since the task would just seem to hang."""
+
+    def __init__(self, job: str) -> None:
+        self._job = job
+        self._due: float | None = None
+
+    def failed(self, error: Error) -> None:
+        now = time.monotonic()
+        if self._due is None:
+            self._due = now + _UPLOAD_WARN_AFTER
+        elif now >= self._due:
+            self._due = now + _UPLOAD_WARN_EVERY
+            _log.warning("still retrying the upload of the result of job %s: %s", self._job, error)
 
 
 class Caller:
@@ -154,12 +174,18 @@ class Runner:
         if stop.raised and stop.cause != "timeout":
             warn_of_caught_stop(context, None)
             return RELEASE  # the task has caught its interruption, so its work is not finished
-        while True:
-            try:
-                return {"result": routed(lambda: self.client.upload(doc), self.client.timeout)}
-            except Unavailable:
-                if stop.cause not in ("", "timeout"):
-                    return RELEASE
+        warning = _UploadWarning(context.job)
+        token = on_retry.set(warning.failed)
+        try:
+            while True:
+                try:
+                    return {"result": routed(lambda: self.client.upload(doc), self.client.timeout)}
+                except Unavailable as e:
+                    if stop.cause not in ("", "timeout"):
+                        return RELEASE
+                    warning.failed(e)
+        finally:
+            on_retry.reset(token)
 
     def _failed(self, e: BaseException, context: Context) -> Outcome:
         warn_of_caught_stop(context, e)

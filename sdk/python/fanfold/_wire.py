@@ -14,6 +14,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
+from contextvars import ContextVar
 from typing import Any, Optional, Union
 from urllib.parse import urlsplit
 
@@ -34,6 +35,8 @@ _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
 _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
 # The URLs that have worked. It is shared, because a task may create a client just to wait for a job.
 _reached: set[str] = set()
+# Receives each error that is retried, because a call with a long timeout raises too late for a warning.
+on_retry: ContextVar[Callable[[Error], None]] = ContextVar("on_retry", default=lambda error: None)
 
 
 class Refused(Exception):
@@ -347,6 +350,7 @@ class Nodes:
                 if unknown and changes:
                     raise after_unknown(method, e) from e
                 raise
+            on_retry.get()(last)
             tries += 1
             time.sleep(max(0.0, min(pause + random.uniform(0.001, min(0.025 * 2 ** min(tries, 4), 0.4)), end - time.monotonic())))
 

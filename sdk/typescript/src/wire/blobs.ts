@@ -1,18 +1,25 @@
 // Transfers the values that are too large for a message. `deadline` is asked for each request.
 import { createHash, randomBytes } from "node:crypto";
+import type { FanfoldError } from "../errors";
 import { maxInline } from "../values";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
 import type { Nodes } from "./nodes";
 
-export async function upload(nodes: Nodes, json: string, result: boolean, deadline: () => number): Promise<Value> {
+export async function upload(
+  nodes: Nodes,
+  json: string,
+  result: boolean,
+  deadline: () => number,
+  onRetry?: (error: FanfoldError) => void,
+): Promise<Value> {
   const whole = Buffer.from(json);
   const id = randomBytes(16);
   const sums = createHash("sha256");
   for (let index = 0; index * maxInline < whole.length; index++) {
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
-    await nodes.retry(deadline(), false, (node, timeout) => nodes.post(node, "PutChunk", request, timeout));
+    await nodes.retry(deadline(), false, (node, timeout) => nodes.post(node, "PutChunk", request, timeout), onRetry);
     sums.update(createHash("sha256").update(data).digest());
   }
   return { blob: { id, size: whole.length, sha256: sums.digest() } };

@@ -185,9 +185,14 @@ export class Nodes {
 
   /**
    * Calls `attempt` until it succeeds, fails permanently, or `deadline` has passed. `changes` says
-   * that a try without a response may have had an effect.
+   * that a try without a response may have had an effect. `onRetry` gets each temporary error.
    */
-  async retry<T>(deadline: number, changes: boolean, attempt: (node: string, timeout: number) => Promise<T>): Promise<T> {
+  async retry<T>(
+    deadline: number,
+    changes: boolean,
+    attempt: (node: string, timeout: number) => Promise<T>,
+    onRetry?: (error: FanfoldError) => void,
+  ): Promise<T> {
     const started = now();
     let unknown = false;
     for (let tries = 0; ; tries++) {
@@ -198,6 +203,7 @@ export class Nodes {
         const error = asFanfoldError(thrown);
         if (!isTransient(error.code)) throw this.givenUp(error, changes && unknown);
         unknown ||= error.code === "OUTCOME_UNKNOWN";
+        onRetry?.(error);
         await this.backOff(node, error, tries, deadline);
         if (now() >= deadline || this.unreachable(started)) throw this.givenUp(error, changes && unknown);
       }

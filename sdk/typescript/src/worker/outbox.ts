@@ -1,4 +1,6 @@
 // What a session has to tell the leader: reports until they are acknowledged, log lines and progress.
+import { now } from "../duration";
+import type { FanfoldError } from "../errors";
 import { exceeds, maxInline } from "../values";
 import { upload } from "../wire/blobs";
 import { asFanfoldError, isTransient } from "../wire/connect";
@@ -12,12 +14,16 @@ const maxMessageReports = 1000;
 const maxTaskLog = 64 << 10;
 const maxSessionLog = 2 << 20;
 
+const uploadWarnAfter = 15_000; // longer than a failover
+const uploadWarnEvery = 60_000;
+
 export interface Place {
   fence: string;
   task: string;
 }
 
 interface Entry {
+  job: string;
   report: Report;
   /** The attempt's last lines, which are repeated with its report. */
   log: Log | undefined;
@@ -64,9 +70,9 @@ export class Outbox {
     return this.#logs.size + this.#progress.size > 0;
   }
 
-  report({ fence, task }: Place, outcome: Outcome, ticket?: Ticket): void {
+  report({ fence, task, job }: Place & { job: string }, outcome: Outcome, ticket?: Ticket): void {
     const report = typeof outcome === "string" ? { fence, task, result: { inline: outcome } } : { fence, task, ...outcome };
-    const entry: Entry = { report, log: this.forget(fence), uploads: 0, ticket, state: "uploading" };
+    const entry: Entry = { job, report, log: this.forget(fence), uploads: 0, ticket, state: "uploading" };
     const stuck = this.#entries.get(fence); // the report of a stuck handler is followed by another
     entry.ticket ??= stuck?.ticket;
     this.#entries.set(fence, entry);
@@ -183,8 +189,15 @@ export class Outbox {
   async #upload(entry: Entry): Promise<void> {
     entry.state = "uploading";
     entry.uploads++;
+    let warnAt: number | undefined;
+    const onRetry = ({ code, message }: FanfoldError): void => {
+      warnAt ??= now() + uploadWarnAfter;
+      if (now() < warnAt) return;
+      warnAt = now() + uploadWarnEvery;
+      this.post(["warn", `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`]);
+    };
     try {
-      entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity);
+      entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry);
       this.#queue(entry);
     } catch (thrown) {
       const { code, message } = asFanfoldError(thrown);

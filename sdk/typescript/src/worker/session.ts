@@ -201,6 +201,10 @@ export class Session {
         return this.post(["tasks", [lease.ticket], [assignment]]);
       } catch (thrown) {
         const { code, message } = asFanfoldError(thrown);
+        // A temporary error arrives only at the deadline, which outlasts a failover and spaces the warnings.
+        if (isTransient(code) && this.#byTicket.has(lease.ticket)) {
+          this.post(["warn", `still retrying the download of the input of job ${lease.job}: ${code}: ${message}`]);
+        }
         if (isTransient(code) || !this.#shared.claim(lease.ticket)) continue;
         // A release would bring the task back forever.
         this.#finish(lease, { failure: { error: { type: "fanfold.UnreadableInput", message: `${code}: ${message}` } } });
