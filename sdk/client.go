@@ -99,6 +99,8 @@ type Client struct {
 	awaits    *awaiter
 	feeds     follow.Feeds
 	polls     streams.Polls
+
+	transferWarnings transferWarnings
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
 	supervisor link.Supervisor[*Worker] // nil unless package embedded has created the client

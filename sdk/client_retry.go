@@ -48,6 +48,8 @@ type callOptions struct {
 	endless bool          // the default timeout does not apply
 	doneErr error         // the rejection that a repeat gets after a successful try, or nil
 	state   *callState    // updated around each try; may be nil
+	// transfer is "upload" or "download" if the call moves a large value.
+	transfer string
 }
 
 // callState is the progress of a shared submit request, for callers that give up before it ends.
@@ -103,6 +105,7 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 	var pause backoff
 	var last error
 	unknown := false // an earlier try may have had an effect
+	var failingSince time.Time
 	for ctx.Err() == nil {
 		base, api := c.pick(ctx)
 		p.state.set(last, unknown, true)
@@ -121,6 +124,12 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 			return nil // an earlier try must have succeeded
 		case v.final:
 			return markOwnEffect(v.err, unknown && p.mutates)
+		}
+		if last == nil {
+			failingSince = time.Now()
+		}
+		if p.transfer != "" {
+			c.noteRetriedTransfer(p.transfer, failingSince, v.err)
 		}
 		last = v.err
 		unknown = unknown || v.unknown

@@ -232,7 +232,7 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 	what.Namespace = c.cfg.Namespace
 	download := wire.Download{To: w}
 	var failed error // ends the call without a retry
-	err := c.retry(ctx, callOptions{}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, downloadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel() // ends the stream on an early return
 		stream, err := api.ReadValue(ctx, connect.NewRequest(what))

@@ -35,6 +35,7 @@ type scripted struct {
 	keepsAlive bool // it promises keep-alive messages on the streams of await
 	work       func(ctx context.Context, s *workStream) error
 	call       func(method string, msg any) (any, error)
+	transfer   func() error // fails an upload or a download; may be nil
 
 	mu    sync.Mutex
 	blobs map[string][]byte
@@ -112,6 +113,9 @@ func answer[T any](msg any, err error) (*connect.Response[T], error) {
 }
 
 func (s *scripted) PutChunk(_ context.Context, r *connect.Request[apiv1.PutChunkRequest]) (*connect.Response[apiv1.PutChunkResponse], error) {
+	if err := s.transferError(); err != nil {
+		return nil, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.blobs == nil {
@@ -121,8 +125,18 @@ func (s *scripted) PutChunk(_ context.Context, r *connect.Request[apiv1.PutChunk
 	return connect.NewResponse(&apiv1.PutChunkResponse{}), nil
 }
 
+func (s *scripted) transferError() error {
+	if s.transfer == nil {
+		return nil
+	}
+	return s.transfer()
+}
+
 // ReadValue streams "0123456789" byte by byte, and breaks off once, after four.
 func (s *scripted) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
+	if err := s.transferError(); err != nil {
+		return err
+	}
 	for i := range 10 {
 		if _, err := s.call("ReadValue", i); err != nil {
 			return err

@@ -35,7 +35,7 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 	}
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
 		for began := time.Now(); ; {
-			err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			err := c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 				req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
 				req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
 				_, err := api.PutChunk(ctx, req)

@@ -200,11 +200,14 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	if a.leaseLost.Load() {
 		return nil
 	}
-	var transfer *transferError
+	transfer, isTransfer := errors.AsType[*transferError](err)
+	if isTransfer {
+		a.noteAbandonedTransfer(transfer)
+	}
 	switch {
-	case errors.As(err, &transfer) && !transfer.ran, errors.Is(err, errUnknownTask):
+	case isTransfer && !transfer.ran, errors.Is(err, errUnknownTask):
 		return unstarted(r.Fence, r.Task)
-	case transfer != nil, errors.Is(context.Cause(a.ctx), ErrLeaseLost):
+	case isTransfer, errors.Is(context.Cause(a.ctx), ErrLeaseLost):
 		return lostLease(r.Fence, r.Task)
 	case a.interrupted():
 		return released(r.Fence, r.Task)

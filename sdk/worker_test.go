@@ -19,9 +19,11 @@ import (
 
 // leaderScript is a scripted leader. It passes each of the worker's streams to the test.
 type leaderScript struct {
-	streams chan *leaderStream
-	logs    logs
-	worker  *sdk.Worker
+	clientLogs logText
+	node       *scripted
+	streams    chan *leaderStream
+	logs       logs
+	worker     *sdk.Worker
 }
 
 type leaderStream struct {
@@ -63,9 +65,15 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 	}}
 	serve(t, n, "a:1", node)
 	cfg.Name, cfg.Logger = "w", l.logs.logger()
-	w := sdk.NewWorker(dial(t, n, "a:1"), cfg)
+	client, err := sdk.NewClient(sdk.ClientConfig{
+		Addresses: []string{"a:1"}, Dialer: n.Dialer("client"), Logger: l.clientLogs.logger(),
+	})
+	check(t, err)
+	t.Cleanup(func() { client.Close() })
+	w := sdk.NewWorker(client, cfg)
 	w.Register(tasks...)
 	l.worker = w
+	l.node = node
 	ctx, stop := context.WithCancel(t.Context())
 	done = make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()

@@ -1,0 +1,72 @@
+package sdk_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
+	const warning = "the upload of a large value keeps failing"
+	for _, test := range []struct {
+		outage   time.Duration
+		warnings int
+	}{{2 * time.Second, 0}, {20 * time.Second, 1}, {100 * time.Second, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+				return strings.Repeat("x", 300<<10), nil
+			})
+			l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+			over := time.Now().Add(test.outage)
+			l.node.transfer = func() error {
+				if time.Now().Before(over) {
+					return connect.NewError(connect.CodeUnavailable, errors.New("bad gateway"))
+				}
+				return nil
+			}
+			s := l.next(t, false)
+			s.assign("large", "1", 0, 1)
+			report := s.reports(1)[0]
+			if report.GetResult().GetBlob() == nil {
+				t.Errorf("the report is %v, want the result", report)
+			}
+			wantEqual(t, strings.Count(l.clientLogs.String(), warning), test.warnings)
+			wantEqual(t, strings.Count(l.clientLogs.String(), "bad gateway"), test.warnings)
+			s.ack("", report)
+			stop()
+			s.leave()
+			<-done
+		})
+	}
+}
+
+func TestWorker_WarnsOfATaskWhoseInputIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, stop, done := startWorker(t, sdk.WorkerConfig{}, tInc)
+		l.node.transfer = func() error { return connect.NewError(connect.CodePermissionDenied, errors.New("blocked")) }
+		s := l.next(t, false)
+		s.send(&apiv1.WorkResponse{Assignments: []*apiv1.Assignment{{
+			Fence: &apiv1.Fence{Index: 1}, Task: new(apiv1.Task), Kind: tInc.Name(), Job: "JOB", Queue: "default",
+			Large: true,
+		}}})
+		report := s.reports(1)[0]
+		wantEqual(t, report.Unstarted, true)
+		for _, want := range []string{"cannot be transferred", "job=JOB", "blocked"} {
+			if !l.logs.has(want) {
+				t.Errorf("the worker's log lacks %q", want)
+			}
+		}
+		s.ack("", report)
+		stop()
+		s.leave()
+		<-done
+	})
+}
