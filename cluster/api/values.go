@@ -209,7 +209,19 @@ func (b backend) CopyValue(ctx context.Context, q *apiv1.ReadValueRequest, w io.
 	if err := b.authorize(ctx, q); err != nil {
 		return b.fail(err)
 	}
-	return b.fail(b.readValue(ctx, q, false, w))
+	return b.fail(b.readValue(ctx, q, false, responseWriter{w}))
+}
+
+// responseWriter marks the errors of writing a response, which would otherwise count as internal:
+// the client has hung up, or has stalled for so long that this node did.
+type responseWriter struct{ to io.Writer }
+
+func (r responseWriter) Write(p []byte) (int, error) {
+	n, err := r.to.Write(p)
+	if err != nil {
+		return n, connect.NewError(connect.CodeCanceled, err)
+	}
+	return n, nil
 }
 
 // Caller identifies who has sent a request: its token, or else its host.

@@ -3,6 +3,11 @@ package api
 import (
 	"bytes"
 	"crypto/sha256"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"syscall"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -73,6 +78,32 @@ func TestReadValue_ALargeInputReachesTheWorkerAsAStream(t *testing.T) {
 			t.Fatalf("%d bytes, want %d", len(doc), len(big.doc))
 		}
 	}
+}
+
+// hungUp is the response to a client that has closed its connection.
+type hungUp struct{ http.ResponseWriter }
+
+func (hungUp) Write([]byte) (int, error) { return 0, syscall.EPIPE }
+
+func TestDownload_ThatIsAbandonedIsNoInternalError(t *testing.T) {
+	w := newServerWorld(t)
+	worker, _ := w.work(testHello(1))
+	id := w.submit(w.client, "1")
+	a := worker.assignment()
+	result := &apiv1.Report_Result{Result: bigValue(t, w, convert.InlineMax+100).value}
+	worker.send(&apiv1.WorkRequest{Reports: []*apiv1.Report{{Fence: a.GetFence(), Task: a.GetTask(), Outcome: result}}})
+	var logs strings.Builder
+	handler := New(w.leader, Config{Logger: slog.New(slog.NewTextHandler(&logs, nil))})
+	defer func() {
+		if ended := recover(); ended != http.ErrAbortHandler {
+			t.Errorf("the request ended with %v, want an aborted response", ended)
+		}
+		if strings.Contains(logs.String(), "internal error") {
+			t.Errorf("the node logged: %s", &logs)
+		}
+	}()
+	request := httptest.NewRequest("GET", "http://localhost/v1/jobs/"+id+"/result?waitMs=30000", nil)
+	handler.ServeHTTP(hungUp{httptest.NewRecorder()}, request)
 }
 
 // The graph that is read from a job can be used to submit another.
