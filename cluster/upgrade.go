@@ -34,10 +34,14 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 		}
 	}
 	if len(old) > 0 {
-		return 0, refusal(fsm.CodeConflict, "%s runs an older version: upgrade it, then finish the upgrade", strings.Join(old, ", "))
+		return 0, refusal(fsm.CodeConflict, byNumber(old,
+			"%s runs an older version: upgrade it, then finish the upgrade",
+			"%s run an older version: upgrade them, then finish the upgrade"), strings.Join(old, ", "))
 	}
 	if len(unreachable) > 0 {
-		return 0, refusal(fsm.CodeConflict, "%s is unreachable and may run an older version: start it, or remove it if it is permanently gone",
+		return 0, refusal(fsm.CodeConflict, byNumber(unreachable,
+			"%s is unreachable and may run an older version: start it, or remove it if it is permanently gone",
+			"%s are unreachable and may run an older version: start them, or remove those that are permanently gone"),
 			strings.Join(unreachable, ", "))
 	}
 	if _, err := e.FinishUpgrade(ctx); err != nil {
@@ -46,4 +50,12 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 	version := n.replica.Machine().Version()
 	n.logger.Info("cluster upgrade finished", "version", version)
 	return version, nil
+}
+
+// byNumber chooses the wording of a message about one node or several.
+func byNumber(nodes []string, singular, plural string) string {
+	if len(nodes) == 1 {
+		return singular
+	}
+	return plural
 }

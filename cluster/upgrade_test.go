@@ -63,3 +63,22 @@ func TestNewCluster_BeginsWhereItsOldestFounderIs(t *testing.T) {
 		})
 	}
 }
+
+func TestFinishUpgrade_NamesSeveralNodesInThePlural(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "n1", "n2", "n3", "n4", "n5")
+		for _, id := range []string{"n1", "n2", "n3"} {
+			w.start(id, func(c *Config) { c.maxVersion = fsm.Version + 1 })
+		}
+		leader := w.leader("n1", "n2", "n3")
+		for _, id := range []string{"n4", "n5"} {
+			w.start(id)
+			w.until(id+" has joined", func() bool { n := leader.member(id); return n.Voter && n.AppliedIndex > 0 })
+		}
+		e, _ := leader.Leading()
+		_, err := leader.FinishUpgrade(w.ctx, e)
+		if err == nil || !strings.Contains(err.Error(), "run an older version: upgrade them") {
+			t.Errorf("with two old programs: %v", err)
+		}
+	})
+}
