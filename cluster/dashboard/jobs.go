@@ -40,6 +40,11 @@ func (v *countsView) AtLeast(t tab) bool {
 	return v.Partial && (hasSuccessful || v.lacksUnfinished())
 }
 
+// Failed returns the tab of failed jobs.
+func (v *countsView) Failed() tab {
+	return v.Tabs[slices.IndexFunc(v.Tabs, func(t tab) bool { return t.Title == format.State("FAILURE") })]
+}
+
 // lacksUnfinished reports whether even the counts of unfinished jobs may be too low.
 func (v *countsView) lacksUnfinished() bool { return v.Partial && !v.OnlySuccessPartial }
 

@@ -18,6 +18,9 @@ func (n *node) CountJobs(
 	_ context.Context, r *connect.Request[apiv1.CountJobsRequest],
 ) (*connect.Response[apiv1.CountJobsResponse], error) {
 	counts := &apiv1.JobCounts{Name: evil, Jobs: 1234, States: map[string]uint64{"PENDING": 1200, "THROTTLED": 34}}
+	if r.Msg.GetNamespace() == "failing" {
+		counts.States["FAILURE"] = 17
+	}
 	partial := r.Msg.GetNamespace() == "huge"
 	return answer(&apiv1.CountJobsResponse{Total: counts, Groups: []*apiv1.JobCounts{counts}, Partial: partial})
 }
@@ -45,6 +48,18 @@ func TestCharts_PeakLinksToItsJobs(t *testing.T) {
 	want := `href="jobs?errors=1&amp;namespace=eu&amp;since=1970-01-01T00%3A01%3A30&amp;task=mail&amp;time=ACTIVE&amp;until=1970-01-01T00%3A02%3A00"`
 	if _, body := get(t, at+"tasktype?name=mail&namespace=eu"); !strings.Contains(body, want) {
 		t.Errorf("no %s in\n%s", want, body)
+	}
+}
+
+func TestOverview_CountsFailedJobs(t *testing.T) {
+	_, at := serve(t)
+	for namespace, want := range map[string]string{
+		"failing": `Failed jobs</dt><dd>17<small><a href="jobs?namespace=failing&amp;state=FAILURE">`,
+		"huge":    `Failed jobs</dt><dd>0+<small>`,
+	} {
+		if _, body := get(t, at+"overview?namespace="+namespace); !strings.Contains(body, want) {
+			t.Errorf("no %s in\n%s", want, body)
+		}
 	}
 }
 
