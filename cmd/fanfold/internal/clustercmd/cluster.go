@@ -28,7 +28,7 @@ func clusterCmd(a *cli.App) *cobra.Command {
 func clusterStatusCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:     "status",
-		Short:   "Show the nodes, leader, log position and counters",
+		Short:   "Show the nodes, leader and log position; -o wide adds the counters",
 		Example: cli.Examples("fanfold cluster status --watch"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -79,6 +79,9 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	for _, node := range s.GetNodes() {
 		rows.Add(node.GetId(), role(node), node.GetReachable(), indexText(node, node.GetAppliedIndex()),
 			indexText(node, node.GetBehind()), node.GetApiAddress(), node.GetRaftAddress())
+	}
+	if rows.Wrapped { // the counters would push the nodes off a terminal's screen
+		return
 	}
 	rows.Add()
 	countersTable(rows, s.GetCounters())

@@ -27,6 +27,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List jobs, newest first",
+		Long:  "A narrow terminal gets fewer and shorter columns. -o wide shows all of them.",
 		Example: cli.Examples(
 			"fanfold job list --state FAILURE --workflow order",
 			"fanfold job list --state RETRY --queue mail --since 1h",
@@ -58,15 +59,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 				a.Note("note: %s", hint)
 			}
 			a.NoteNextPage(answer.GetNextPageToken())
-			return a.Printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY", "ERROR", "INPUT")
-				for _, job := range answer.GetJobs() {
-					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job),
-						output.Age(job.GetCreatedMs(), time.Now()), jobDuration(job),
-						cmp.Or(job.GetQueue(), "-"), cmp.Or(activityText(job.GetActivity()), replacedText(job), "-"),
-						output.Dash(clip(glance.LastError(job), listedErrorBytes)), output.Dash(job.GetInputPreview()))
-				}
-			})
+			return a.Printer().Message(answer, func(rows *output.Rows) { jobListTable(rows, answer.GetJobs()) })
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
@@ -76,6 +69,42 @@ func jobListCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
+}
+
+// jobListTable gives each job one line. A terminal that is too narrow for all columns gets fewer.
+func jobListTable(rows *output.Rows, jobs []*apiv1.JobStatus) {
+	full := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY", "ERROR", "INPUT"}}
+	brief := [][]string{{"ID", "WORKFLOW", "STATE", "AGE", "INPUT", "NOTE"}}
+	for _, job := range jobs {
+		id, workflow, state := job.GetId(), job.GetWorkflow(), glance.State(job)
+		age := output.Age(job.GetCreatedMs(), time.Now())
+		activity := cmp.Or(activityText(job.GetActivity()), replacedText(job), "-")
+		lastError := output.Dash(clip(glance.LastError(job), listedErrorBytes))
+		input := output.Dash(job.GetInputPreview())
+		queue := output.Dash(job.GetQueue())
+		full = append(full, []string{id, workflow, state, age, jobDuration(job), queue, activity, lastError, input})
+		brief = append(brief, []string{id, workflow, state, age, input, output.Dash(jobNote(job))})
+	}
+	if !rows.Fits(full) {
+		rows.AddShortened(brief, "WORKFLOW", "INPUT", "NOTE")
+		return
+	}
+	for _, row := range full {
+		rows.AddTexts(row)
+	}
+}
+
+// jobNote merges a job's activity and error. The end of a note may be cut off, so what matters most
+// comes first.
+func jobNote(job *apiv1.JobStatus) string {
+	activity := job.GetActivity()
+	if activity == nil {
+		return cmp.Or(replacedText(job), clip(glance.LastError(job), listedErrorBytes))
+	}
+	if text := cmp.Or(job.GetError().GetMessage(), activity.GetLastError()); text != "" {
+		return activity.GetState() + ": " + clip(text, listedErrorBytes)
+	}
+	return activityText(activity)
 }
 
 // activityText describes in one line what a job is doing. It returns "" for a finished job.

@@ -77,6 +77,9 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus, input []byte) {
 	rows.Add("job", job.GetId())
 	rows.Add("workflow", job.GetWorkflow())
+	if key := job.GetKey(); key != "" {
+		rows.Add("key", key)
+	}
 	rows.Add("state", glance.State(job))
 	if text := activityText(job.GetActivity()); text != "" {
 		rows.Add("activity", text)

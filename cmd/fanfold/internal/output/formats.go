@@ -20,8 +20,8 @@ import (
 type Format string
 
 const (
-	Table Format = "table" // on a terminal, lines are truncated to fit
-	Wide  Format = "wide"  // a table that is never wrapped
+	Table Format = "table" // on a terminal, long rows are wrapped or shortened
+	Wide  Format = "wide"  // the whole table, as in a pipe
 	JSON  Format = "json"
 	Lines Format = "jsonl" // one list item per line
 	YAML  Format = "yaml"

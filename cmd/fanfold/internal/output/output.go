@@ -74,8 +74,8 @@ func (p Printer) rows(table func(*Rows)) error {
 	if wrapped {
 		to = &fitter{to: to, width: width}
 	}
-	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
-	rows := &Rows{w: w, Wrapped: wrapped}
+	w := tabwriter.NewWriter(to, 0, 8, columnGap, ' ', 0)
+	rows := &Rows{w: w, Wrapped: wrapped, width: width}
 	table(rows)
 	return w.Flush()
 }
@@ -84,6 +84,7 @@ func (p Printer) rows(table func(*Rows)) error {
 type Rows struct {
 	w       io.Writer
 	Wrapped bool // the table goes to a terminal, on which long rows wrap
+	width   int  // of that terminal
 }
 
 // Add appends a row. Line breaks inside a cell become spaces, and other control characters are made
@@ -91,11 +92,23 @@ type Rows struct {
 func (r *Rows) Add(cells ...any) {
 	text := make([]string, len(cells))
 	for i, cell := range cells {
-		text[i] = Plain(strings.Join(strings.FieldsFunc(fmt.Sprint(cell), func(c rune) bool {
-			return c == '\n' || c == '\r' || c == '\t'
-		}), " "))
+		text[i] = fmt.Sprint(cell)
+	}
+	r.AddTexts(text)
+}
+
+// AddTexts is Add for a slice of strings.
+func (r *Rows) AddTexts(cells []string) {
+	text := make([]string, len(cells))
+	for i, cell := range cells {
+		text[i] = cellText(cell)
 	}
 	fmt.Fprintln(r.w, strings.TrimRight(strings.Join(text, "\t"), "\t"))
+}
+
+func cellText(cell string) string {
+	isBreak := func(c rune) bool { return c == '\n' || c == '\r' || c == '\t' }
+	return Plain(strings.Join(strings.FieldsFunc(cell, isBreak), " "))
 }
 
 // Terminal reports whether w is a terminal that can move its cursor.
