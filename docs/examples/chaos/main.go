@@ -86,6 +86,9 @@ func check(ctx context.Context, client *sdk.Client) error {
 		}
 		order++
 	}
+	if order == 0 {
+		return errors.New("no order was placed")
+	}
 	return nil
 }
 

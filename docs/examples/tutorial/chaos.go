@@ -41,8 +41,12 @@ func check(context.Context, *sdk.Client) error {
 		files, _ := filepath.Glob(filepath.Join(records, fmt.Sprintf("%s.%d.*", kind, order)))
 		return len(files)
 	}
+	orders, _ := filepath.Glob(filepath.Join(records, "order.*"))
+	if len(orders) == 0 {
+		return fmt.Errorf("no orders in %q", records)
+	}
 	var wrong []error
-	for order := 1; count("order", order) > 0; order++ {
+	for order := 1; order <= len(orders); order++ {
 		if payments, parcels := count("payment", order), count("parcel", order); payments != 1 || parcels != 1 {
 			wrong = append(wrong, fmt.Errorf("order %d: payments=%d parcels=%d", order, payments, parcels))
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
 	"strings"
@@ -36,6 +37,9 @@ func (l *Ledger) check(ctx context.Context, client *sdk.Client) error {
 		}
 	}
 	log.Printf("%d transfers succeeded, and %d were canceled", jobs[sdk.Success], jobs[sdk.Canceled])
+	if jobs[sdk.Success] == 0 {
+		return errors.New("no transfer succeeded")
+	}
 	wrong, err := l.wrongBalances(ctx, want)
 	if err != nil || len(wrong) == 0 {
 		return err
