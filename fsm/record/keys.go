@@ -17,15 +17,17 @@ import "encoding/binary"
 //	11 <job> d r <step u32> <shard u64>    receipt of a task's latest append
 //	11 <job> f <step u32>                  progress of a step that runs a child job for each item
 //	11 <job> g <seq u64>                   signal that was buffered for the job before version 5
-//	11 <job> h <step u32> <shard u64> <n u32>   attempt of a task that did not succeed
+//	11 <job> h <step u32> <shard u64> <n u32>   attempt of a task that did not succeed, or that a retry has superseded
 //	11 <job> i                             input of the job, unless it is in the job's record
 //	11 <job> j <step u32>                  journal of a durable function: its length, and what it waits for
 //	11 <job> j <step u32> <n u32>          entry of that journal
 //	11 <job> j <step u32> r <kind> <name>  receipt of a message or reply that a rewind has removed
 //	11 <job> k <step u32> [<item u64>]     link to the child job of a step or item
 //	11 <job> o <step u32>                  overridden input of a task
+//	11 <job> o <step u32> c                that input is the correction of a repair
 //	11 <job> o <step u32> t                settings of a map that restarts from scratch
 //	11 <job> o ffffffff <hash>             value of a branch decision, frozen when the input changed
+//	11 <job> o p                           repair that a child job gets when its parent resumes it
 //	11 <job> p                             pause state, and the steps before which the job will pause
 //	11 <job> l c <n u64>                   chunk of the job's log: lines of one task
 //	11 <job> l h                           header of the job's log
@@ -43,6 +45,7 @@ import "encoding/binary"
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
 //	11 <job> u                             the job's compensation
 //	11 <job> u c <job>                     child job that was purged with nothing left to compensate
+//	11 <job> u k                           the job was canceled without compensation
 //	11 <job> u o <step> <generation> <item>   note about a task whose outcome is uncertain
 //	11 <job> u p <step u32>                progress of a step that compensates child jobs
 //	11 <job> v <name>                      value that the job has published
