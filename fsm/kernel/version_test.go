@@ -23,7 +23,7 @@ import (
 
 // lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
 // version have an archive.
-const lastClosedVersion = meta.Version10
+const lastClosedVersion = meta.Version11
 
 // TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
 // applied, and compares the state hashes with those that it computed. The logs come from that
@@ -40,8 +40,8 @@ const lastClosedVersion = meta.Version10
 //
 // From version 9, the files "upgraded-*" are scripts with an upgrade added to their first entry. The
 // file "cost-*" of version 9 ends with more appends than an entry's budget allows, which pins their
-// cost. In version 10, the files "midway-*" begin at version 9 and upgrade in the middle, and
-// "texts-*" pins which errors count as lost responses or as having an email address.
+// cost. From version 10, the files "midway-*" begin one version earlier and upgrade in the middle.
+// The file "texts-*" pins which errors count as lost responses or as having an email address.
 //
 // Each file of an archive is a sequence of entries: index, term, length and data, then the length
 // of the state hash after the entry (0 if it was not recorded) and the hash. Numbers are varints.
