@@ -32,7 +32,7 @@ func versionText() string {
 }
 
 // release is the release that this source belongs to. docs/formats.md lists the earlier ones.
-const release = "v0.8.0"
+const release = "v0.9.0"
 
 // pseudoVersion matches the end of the module version that Go derives for an untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)

@@ -2,7 +2,7 @@
 
 Gem::Specification.new do |spec|
   spec.name = "fanfold"
-  spec.version = "0.8.0"
+  spec.version = "0.9.0"
   spec.summary = "Active Job adapter, client and worker of Fanfold, a durable workflow engine"
   spec.authors = ["The Fanfold maintainers"]
   spec.homepage = "https://github.com/fanfold/fanfold"
