@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 const (
 	transferWarnAfter = 5 * time.Second // outlasts a failover
 	transferWarnEvery = time.Minute
+	rejectionPause    = 2 * time.Second
 )
 
 var (
@@ -50,5 +52,16 @@ func (a *attempt) noteAbandonedTransfer(err error) {
 	if !a.interrupted() && a.session.worker.client.transferWarnings.isDue() {
 		a.session.log.Warn("a large input or result cannot be transferred, so its task will run again",
 			"job", a.msg.Job, "task", a.msg.Kind, "error", err)
+	}
+}
+
+// pauseAfterRejection spaces the tries of a transfer that is rejected at once, as by a proxy without a
+// route for it. It returns false if ctx ends first.
+func pauseAfterRejection(ctx context.Context) bool {
+	select {
+	case <-time.After(rejectionPause):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }

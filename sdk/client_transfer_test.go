@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,17 +49,56 @@ func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
 	}
 }
 
+func TestWorker_KeepsAResultWhoseUploadIsRejected(t *testing.T) {
+	codes := []connect.Code{connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeUnimplemented}
+	for _, code := range codes {
+		synctest.Test(t, func(t *testing.T) {
+			large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+				return strings.Repeat("x", 300<<10), nil
+			})
+			l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+			over := time.Now().Add(20 * time.Second)
+			var rejections atomic.Int64
+			l.node.transfer = func() error {
+				if !time.Now().Before(over) {
+					return nil
+				}
+				rejections.Add(1)
+				return connect.NewError(code, errors.New("blocked"))
+			}
+			s := l.next(t, false)
+			s.assign("large", "1", 0, 1)
+			report := s.reports(1)[0]
+			if report.GetResult().GetBlob() == nil {
+				t.Errorf("after %v, the report is %v, want the result", code, report)
+			}
+			if n := rejections.Load(); n > 20 {
+				t.Errorf("after %v, the upload was tried %d times in 20 s", code, n)
+			}
+			wantEqual(t, strings.Count(l.clientLogs.String(), "blocked"), 1)
+			s.ack("", report)
+			stop()
+			s.leave()
+			<-done
+		})
+	}
+}
+
 func TestWorker_WarnsOfATaskWhoseInputIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, tInc)
 		l.node.transfer = func() error { return connect.NewError(connect.CodePermissionDenied, errors.New("blocked")) }
 		s := l.next(t, false)
+		began := time.Now()
 		s.send(&apiv1.WorkResponse{Assignments: []*apiv1.Assignment{{
 			Fence: &apiv1.Fence{Index: 1}, Task: new(apiv1.Task), Kind: tInc.Name(), Job: "JOB", Queue: "default",
 			Large: true,
 		}}})
 		report := s.reports(1)[0]
 		wantEqual(t, report.Unstarted, true)
+		if took := time.Since(began); took < time.Second {
+			t.Errorf("the task was given back after %v, so it would circle without a pause", took)
+		}
 		for _, want := range []string{"cannot be transferred", "job=JOB", "blocked"} {
 			if !l.logs.has(want) {
 				t.Errorf("the worker's log lacks %q", want)

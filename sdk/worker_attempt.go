@@ -128,6 +128,7 @@ func (a *attempt) do() (result []byte, err error) {
 			if api := (*APIError)(nil); errors.As(err, &api) && api.Code == "INTERNAL" {
 				return nil, err
 			}
+			pauseAfterRejection(a.ctx) // the task may come straight back to this worker
 			return nil, &transferError{err: err}
 		}
 	}
@@ -236,10 +237,20 @@ func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 		holdsLease := func() bool { return !a.reported.Load() && !a.leaseLost.Load() }
 		return !a.interrupted() || (draining && holdsLease())
 	}
-	for {
-		value, err := a.session.worker.client.valueWhile(ctx, result, true, wanted)
-		if err == nil || !errors.Is(err, context.DeadlineExceeded) || !wanted() {
+	client := a.session.worker.client
+	for began := time.Now(); ; {
+		value, err := client.valueWhile(ctx, result, true, wanted)
+		isHopeless := errors.Is(err, ErrTooLarge) || errors.Is(err, ErrClosed)
+		if err == nil || isHopeless || !wanted() {
 			return value, err
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			continue
+		}
+		// To give the task back would repeat its effect without end, because that counts no attempt.
+		client.noteRetriedTransfer(uploadCall.transfer, began, err)
+		if !pauseAfterRejection(a.session.life) {
+			return nil, err
 		}
 	}
 }
