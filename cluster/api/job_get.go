@@ -187,6 +187,7 @@ func (s *server) CopyStepValue(ctx context.Context, of jobtrace.Value, w io.Writ
 	if err != nil {
 		return s.fail(err)
 	}
+	w = responseWriter{w} // the dashboard ends the copy once it has enough to display
 	step, err := v.Step(id, of.Step)
 	switch {
 	case err != nil:

@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/dashboard"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -104,6 +105,29 @@ func TestDownload_ThatIsAbandonedIsNoInternalError(t *testing.T) {
 	}()
 	request := httptest.NewRequest("GET", "http://localhost/v1/jobs/"+id+"/result?waitMs=30000", nil)
 	handler.ServeHTTP(hungUp{httptest.NewRecorder()}, request)
+}
+
+// The dashboard stops reading once it has enough to display.
+func TestDashboard_ALargeResultIsNoInternalError(t *testing.T) {
+	w := newServerWorld(t)
+	worker, _ := w.work(testHello(1))
+	id := w.submit(w.client, "1")
+	a := worker.assignment()
+	result := &apiv1.Report_Result{Result: bigValue(t, w, 4*convert.InlineMax).value}
+	worker.send(&apiv1.WorkRequest{Reports: []*apiv1.Report{{Fence: a.GetFence(), Task: a.GetTask(), Outcome: result}}})
+	var logs strings.Builder
+	logger := slog.New(slog.NewTextHandler(&logs, nil))
+	handler := New(w.leader, Config{Logger: logger, Pages: dashboard.New, PagesPath: dashboard.Path})
+	for _, path := range []string{"/v1/jobs/" + id + "/result?waitMs=30000", "/ui/job?id=" + id} {
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, httptest.NewRequest("GET", "http://localhost"+path, nil))
+		if response.Code != http.StatusOK {
+			t.Fatalf("%s has the status %d", path, response.Code)
+		}
+	}
+	if strings.Contains(logs.String(), "internal error") {
+		t.Errorf("the node logged: %s", &logs)
+	}
 }
 
 // The graph that is read from a job can be used to submit another.
