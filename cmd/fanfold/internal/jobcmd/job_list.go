@@ -3,6 +3,8 @@ package jobcmd
 import (
 	"cmp"
 	"context"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -99,12 +101,21 @@ func jobListTable(rows *output.Rows, jobs []*apiv1.JobStatus) {
 func jobNote(job *apiv1.JobStatus) string {
 	activity := job.GetActivity()
 	if activity == nil {
-		return cmp.Or(replacedText(job), clip(glance.LastError(job), listedErrorBytes))
+		return cmp.Or(replacedText(job), briefError(glance.LastError(job)))
 	}
-	if text := cmp.Or(job.GetError().GetMessage(), activity.GetLastError()); text != "" {
-		return activity.GetState() + ": " + clip(text, listedErrorBytes)
+	isHeld := strings.HasPrefix(activity.GetDetail(), "held at ") // it would look like an ordinary retry
+	if text := cmp.Or(job.GetError().GetMessage(), activity.GetLastError()); text != "" && !isHeld {
+		return activity.GetState() + ": " + briefError(text)
 	}
 	return activityText(activity)
+}
+
+// calledJob matches how a function's error introduces that of a call.
+var calledJob = regexp.MustCompile(`job [0-9A-Z]{26} failed( at step |: )`)
+
+// briefError leaves out the IDs of failed calls, which would take the room of the reason.
+func briefError(text string) string {
+	return clip(calledJob.ReplaceAllString(text, ""), listedErrorBytes)
 }
 
 // activityText describes in one line what a job is doing. It returns "" for a finished job.

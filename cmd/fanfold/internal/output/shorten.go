@@ -30,7 +30,10 @@ func (r *Rows) AddShortened(table [][]string, headings ...string) {
 	for lineWidth(widths) > r.width {
 		widest := slices.MaxFunc(flexible, func(a, b int) int { return widths[a] - widths[b] })
 		if widths[widest] <= minShortened {
-			break
+			for _, row := range table {
+				r.AddTexts(row)
+			}
+			return
 		}
 		widths[widest]--
 	}

@@ -23,10 +23,15 @@ func TestAddShortened(t *testing.T) {
 			id + "  " + strings.Repeat("東", 14) + "…  short",
 			id + `  two lines\x1b                  ` + strings.Repeat("x", 25),
 		}},
-		{40, []string{
+		{70, []string{
 			"ID                          INPUT                 NOTE",
 			id + "  " + strings.Repeat("東", 9) + "…   short",
 			id + `  two lines\x1b         ` + strings.Repeat("x", 19) + "…",
+		}},
+		{69, []string{ // whole cells, which the printer aligns and wraps
+			"ID\tINPUT\tNOTE",
+			id + "\t" + strings.Repeat("東", 30) + "\tshort",
+			id + "\ttwo lines\\x1b\t" + strings.Repeat("x", 25),
 		}},
 	} {
 		var out strings.Builder
