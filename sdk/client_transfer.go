@@ -8,9 +8,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
-// A worker repeats the transfer of a large input or result for as long as it holds the task. Its
-// stream may be healthy meanwhile, as behind a proxy that limits the size of requests, so nothing
-// else would say why the task makes no progress.
+// A worker repeats the transfer of a large input or result for as long as it holds the task, but
+// gives back a task whose input is rejected. Its stream may be healthy meanwhile, as behind a proxy
+// that limits the size of requests, so nothing else would say why the task makes no progress.
 
 const (
 	transferWarnAfter = 5 * time.Second // outlasts a failover

@@ -213,7 +213,7 @@ func (b backend) CopyValue(ctx context.Context, q *apiv1.ReadValueRequest, w io.
 }
 
 // responseWriter marks the errors of writing a response, which would otherwise count as internal:
-// the client has hung up, or has stalled for so long that this node did.
+// the client has hung up or stalled, or the dashboard has enough to display.
 type responseWriter struct{ to io.Writer }
 
 func (r responseWriter) Write(p []byte) (int, error) {

@@ -20,7 +20,7 @@ func (r *Rows) Fits(table [][]string) bool {
 }
 
 // AddShortened adds a table with one line for each row. It shortens the widest of the columns whose
-// headings are given.
+// headings are given. If that cannot make the rows fit, it leaves them whole, and they wrap.
 func (r *Rows) AddShortened(table [][]string, headings ...string) {
 	widths := columnWidths(table)
 	var flexible []int
