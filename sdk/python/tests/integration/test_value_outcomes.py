@@ -1,11 +1,12 @@
 """The exact outcome, through a node and a worker, for values that could change silently."""
 
 import threading
+from collections import deque
 from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Any, TypedDict
+from typing import Any, Literal, TypedDict
 from uuid import UUID
 
 import pydantic
@@ -38,6 +39,10 @@ class Login(pydantic.BaseModel, arbitrary_types_allowed=True):
 
 class Visit(pydantic.BaseModel):
     login: Login
+
+
+class Votes(pydantic.BaseModel):
+    cast: deque[Any | Literal[0, 1]]
 
 
 class Patch(pydantic.BaseModel):
@@ -191,6 +196,18 @@ def test_a_value_that_would_lose_a_field_is_rejected(tasks, value, message):
     assert list(tasks.client.jobs()) == []
     with pytest.raises(JobFailed, match=message):
         tasks.finish(tasks.sender(type(value), value).delay())
+
+
+@pytest.mark.parametrize("vote", [True, False])
+def test_a_bool_that_pydantic_reads_as_a_number_is_rejected(tasks, vote):
+    with pytest.raises(BadArguments, match="swaps a bool and an equal number"):
+        tasks.receiver(Votes).delay(Votes.model_construct(cast=deque([vote])))
+    assert list(tasks.client.jobs()) == []
+
+
+def test_a_number_beside_a_text_that_reads_like_a_bool_is_accepted(tasks):
+    votes = Votes(cast=deque([1, 0, "true"]))
+    assert repr(tasks.finish(tasks.receiver(Votes).delay(votes))) == repr(votes)
 
 
 @pytest.mark.parametrize("value", [Login(), Basket(), Square(3)])
