@@ -65,7 +65,7 @@ func (v View) RetryNeedsReview(ids []record.JobID, more bool) (needs bool, err e
 	for _, id := range ids {
 		w := v.walkRetry(id, nil)
 		left -= effectsBudget - w.left
-		othersMayDiffer := more && w.nested
+		othersMayDiffer := more && w.varies
 		if len(w.effects().Warnings) > 0 || othersMayDiffer || left < 0 {
 			return true, nil
 		}
@@ -106,11 +106,12 @@ type effectsWalk struct {
 	visited map[record.JobID]bool
 	left    int  // of effectsBudget
 	partial bool // the budget has not sufficed
-	nested  bool // a step that runs again is a function or has child jobs
+	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
 
 	repeats, forgets, drops, loops, signals namedList
+	atMostOnce                              namedList // steps that resume, and may have had an effect
 	forked                                  namedList // warnings about jobs that have forks
 	keyWarnings                             []string
 }
@@ -162,6 +163,9 @@ func (w *effectsWalk) harm() string {
 	if list := w.repeats.String(); list != "" {
 		parts = append(parts, "repeats, under new idempotency keys, "+list)
 	}
+	if list := w.atMostOnce.String(); list != "" {
+		parts = append(parts, "restarts at-most-once tasks that may already have had their effect: "+list)
+	}
 	if list := w.forgets.String(); list != "" {
 		parts = append(parts, "removes steps whose effects stay, so the job may repeat an effect "+
 			"or report one that never happened: "+list)
@@ -210,16 +214,33 @@ func (w *effectsWalk) retry(j *job.Job) {
 		switch s := &g.Steps[i]; {
 		case !action.Runs():
 		case s.Function():
-			w.nested = true
+			w.varies = true
 			w.function(j, i, action)
 		case s.Child():
-			w.nested = true
+			w.varies = true
 			w.children(j, i, action)
 		case s.Kind == dag.StepSignal && action != dag.RerunResume && signals.Returns(w.v.Disk, j, i):
 			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (step %s%s)", s.Task, s.Name, w.of(j)))
 		case action == dag.RerunReset:
 			w.repeatsTasks(j, i)
+		case action == dag.RerunResume && j.AtMostOnce(j.Ref(i)):
+			w.varies = true
+			w.resumesAtMostOnce(j, i)
 		}
+	}
+}
+
+// resumesAtMostOnce notes a step that has begun, unless its task was rejected. The step keeps its
+// idempotency key, but such a task is declared because no key protects its effect.
+func (w *effectsWalk) resumesAtMostOnce(j *job.Job, i uint32) {
+	s := j.Plan.Steps[i].Step
+	step := &j.Steps[i]
+	mayHaveActed := step.Fence != (record.Fence{}) && !step.OnlyRejected()
+	if !s.Single() { // no mark says how its items have ended
+		mayHaveActed = w.v.Disk.Get(record.KeyGroup(j.ID, i)) != nil
+	}
+	if mayHaveActed && !w.trustsOperator {
+		w.atMostOnce.add(maxEffectsNamed, "step "+s.Name+w.of(j))
 	}
 }
 
@@ -347,7 +368,7 @@ func (w *effectsWalk) eachChild(j *job.Job, i uint32, replaced bool, f func(reco
 			return false
 		}
 		f(at, link, c)
-		if !alike || c == nil || !onlyTasks(c.Plan.Graph) {
+		if !alike || c == nil || !onlyTasks(c.Plan.Graph) || hasAtMostOnce(c) {
 			return true
 		}
 		g := c.Plan.Graph
@@ -362,6 +383,10 @@ func (w *effectsWalk) allCertain(j *job.Job) bool {
 
 func onlyTasks(g *dag.Graph) bool {
 	return g.Again == nil && !g.Parental() && !g.Listens() && len(g.FunctionSteps()) == 0
+}
+
+func hasAtMostOnce(j *job.Job) bool {
+	return slices.ContainsFunc(j.Plan.Steps, func(sp job.StepPlan) bool { return sp.Opts.AtMostOnce })
 }
 
 // child loads the child of a step, item or call. It returns nil if that is gone or over budget.

@@ -82,3 +82,45 @@ func TestRetry_ReportsAnUncompensatedTaskThatGetsANewKey(t *testing.T) {
 		}
 	}
 }
+
+func TestRetry_ReportsAnAtMostOnceTaskThatMayHaveHadItsEffect(t *testing.T) {
+	interrupt := func(d *driver) { d.do(fsmtest.Release(d.take("do1"))) }
+	reject := func(d *driver) { d.fail("do1") }
+	cancel := func(d *driver) { d.do(fsmtest.Cancel(jobA)) }
+	// The first child's step is rejected, so it cannot stand for the second's.
+	rejectThenInterrupt := func(d *driver) {
+		second := d.take("do1")
+		d.do(fsmtest.Failure(d.take("do0"), "declined", true), fsmtest.Release(second))
+	}
+	once := dag.Options{AtMostOnce: true}
+	task := func(o dag.Options) *dag.Graph {
+		return fsmtest.Build(t, "task", func(b *dag.Builder) {
+			b.Output(b.Task("do", dag.Step{Task: "do", Input: dag.Input(), Options: o}))
+		})
+	}
+	items := fsmtest.Build(t, "items", func(b *dag.Builder) {
+		b.Output(b.Map("do", dag.Step{Task: "do", Input: dag.Input(), Options: once}))
+	})
+	children := parent(t, dag.StepJobs, task(once), dag.Options{}, false)
+	for _, c := range []struct {
+		name  string
+		graph *dag.Graph
+		input string
+		end   func(*driver)
+		warns bool
+	}{
+		{"interrupted", task(once), `1`, interrupt, true},
+		{"canceled", task(once), `1`, cancel, true},
+		{"an item", items, `[1]`, interrupt, true},
+		{"a later child", children, `[0,1]`, rejectThenInterrupt, true},
+		{"rejected", task(once), `1`, reject, false},
+		{"an ordinary task", task(dag.Options{}), `1`, cancel, false},
+	} {
+		d := newDriver(t, meta.Version)
+		d.do(fsmtest.Submit("a", c.graph, c.input))
+		c.end(d)
+		if got := fmt.Sprint(d.retryEffects().Warnings); strings.Contains(got, "at-most-once") != c.warns {
+			t.Errorf("%s: the warnings are %s", c.name, got)
+		}
+	}
+}
