@@ -284,16 +284,20 @@ func backupError(err error) error {
 	case code != exit.Failure:
 		return err
 	case errors.Is(err, backup.ErrPlain):
-		return exit.With(exit.Usage, "if you trust that backup, name its file instead of the directory", err)
+		return exit.With(exit.Usage, "if you trust that backup, name its file instead of the directory, and "+
+			untilAdvice(), err)
 	case errors.Is(err, backup.ErrKey):
 		return exit.With(exit.Usage, "set --key-file to the key that the backup was encrypted with, "+
 			"or --secret-file to its cluster's secret", err)
 	case errors.Is(err, fsm.ErrSnapshot):
 		return backupError(backup.ErrDamaged) // the text of ErrSnapshot is meant for a node that received the snapshot
 	case errors.Is(err, backup.ErrDamaged):
-		return exit.With(exit.Corruption,
-			fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it",
-				time.Now().UTC().Format(time.RFC3339)), err)
+		return exit.With(exit.Corruption, "choose an older backup, and "+untilAdvice(), err)
 	}
 	return cli.NodeError(err)
+}
+
+// untilAdvice ends any advice to name a file, because a file alone is restored without the changes.
+func untilAdvice() string {
+	return fmt.Sprintf("add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339))
 }
