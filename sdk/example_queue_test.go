@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A paused queue starts no tasks. Purging it cancels the jobs that have not started.
+// A paused queue starts no tasks. Purging it cancels the jobs that wait in it.
 func ExampleClient_PurgeQueue() {
 	ctx, client := context.Background(), exampleClient()
 	letters := sdk.Declare[string, string]("letter", sdk.Queue("letters"))

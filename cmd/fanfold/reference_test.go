@@ -61,11 +61,11 @@ var commandPages = map[string]string{
 	"fanfold worker watch":     "../guides/files.md#watching-for-new-files",
 }
 
-// toolPages are the pages of the commands that test Fanfold itself. Their subcommands and flags are
+// toolPages are the pages of the commands that measure and test. Their subcommands and flags are
 // left to --help.
 var toolPages = map[string]string{
 	"fanfold bench": "performance.md",
-	"fanfold chaos": "../internals/chaos.md",
+	"fanfold chaos": "../guides/testing.md#chaos-testing-your-application",
 }
 
 // referenceWriter renders commands, and remembers where it has described each flag.

@@ -49,7 +49,7 @@ class Queues:
         self._client.call("ResumeQueue", {"name": {"queue": queue}})
 
     def purge(self, queue: str) -> None:
-        """Cancels the queue's jobs that have not started, in the background."""
+        """Cancels the queue's waiting jobs, even half-finished ones, in the background."""
         self._client.call("PurgeQueue", {"name": {"queue": queue}})
 
     def list(self) -> list[QueueStatus]:

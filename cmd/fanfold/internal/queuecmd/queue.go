@@ -188,7 +188,7 @@ const purgePollInterval = 50 * time.Millisecond
 
 func queuePurgeCmd(a *cli.App) *cobra.Command {
 	var dryRun bool
-	cmd := onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started",
+	cmd := onQueue(a, "purge", "Clear a queue: cancel its waiting jobs, even half-finished ones",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			ctx := cmd.Context()
 			if dryRun {
