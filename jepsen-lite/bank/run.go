@@ -101,10 +101,14 @@ func Run(ctx context.Context, c Config) (rows []Row, err error) {
 	return rows, nil
 }
 
+// quickBuild leaves out inlining and debug information. Each bug compiles most of the module again,
+// which takes far longer than catching the bug.
+var quickBuild = []string{"-gcflags=github.com/fanfold/fanfold/...=-l -dwarf=false", "-ldflags=-w"}
+
 // build builds jepsen-lite with the chaos tag, and with bug b unless b is nil.
 func build(ctx context.Context, b *Bug, path string) error {
 	if b == nil {
-		return inside.BuildWith(ctx, path, buildflags.Tags(true))
+		return inside.BuildWith(ctx, path, buildflags.Tags(true), quickBuild...)
 	}
 	source, err := inside.Source(ctx)
 	if err != nil {
@@ -119,7 +123,8 @@ func build(ctx context.Context, b *Bug, path string) error {
 	if err != nil {
 		return err
 	}
-	return inside.BuildWith(ctx, path, buildflags.Tags(true), "-overlay", overlay)
+	flags := append([]string{"-overlay", overlay}, quickBuild...)
+	return inside.BuildWith(ctx, path, buildflags.Tags(true), flags...)
 }
 
 // try runs a bug's cell until the bug is caught.
