@@ -299,5 +299,6 @@ func backupError(err error) error {
 
 // untilAdvice ends any advice to name a file, because a file alone is restored without the changes.
 func untilAdvice() string {
-	return fmt.Sprintf("add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339))
+	now := time.Now().UTC().Format(time.RFC3339)
+	return "add --until " + now + " to also apply the changes after it; if you have already set --until, keep yours"
 }
