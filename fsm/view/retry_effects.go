@@ -54,6 +54,7 @@ func (v View) RepairEffects(id record.JobID, repair job.Repair) (effects RetryEf
 	defer record.Catch(&err)
 	w := v.newWalk(id)
 	w.trustsOperator = len(repair.NoEffect) > 0 && len(repair.Input) > 0
+	w.ruledOut = repair.NoEffect
 	return w.start(nil).effects(), nil
 }
 
@@ -109,9 +110,10 @@ type effectsWalk struct {
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
+	ruledOut       []string // the labels of those steps
 
 	repeats, forgets, drops, loops, signals namedList
-	atMostOnce                              namedList // steps that resume, and may have had an effect
+	atMostOnce                              namedList // such steps that may have had an effect
 	forked                                  namedList // warnings about jobs that have forks
 	keyWarnings                             []string
 }
@@ -223,30 +225,18 @@ func (w *effectsWalk) retry(j *job.Job) {
 			w.signals.add(maxSignalsNamed, fmt.Sprintf("%s (step %s%s)", s.Task, s.Name, w.of(j)))
 		case action == dag.RerunReset:
 			w.repeatsTasks(j, i)
-		case action == dag.RerunResume && j.AtMostOnce(j.Ref(i)):
-			w.varies = true
-			w.resumesAtMostOnce(j, i)
+		case action == dag.RerunResume || s.Finally:
+			w.restartsAtMostOnce(j, i)
 		}
-	}
-}
-
-// resumesAtMostOnce notes a step that has begun, unless its task was rejected. The step keeps its
-// idempotency key, but such a task is declared because no key protects its effect.
-func (w *effectsWalk) resumesAtMostOnce(j *job.Job, i uint32) {
-	s := j.Plan.Steps[i].Step
-	step := &j.Steps[i]
-	mayHaveActed := step.Fence != (record.Fence{}) && !step.OnlyRejected()
-	if !s.Single() { // no mark says how its items have ended
-		mayHaveActed = w.v.Disk.Get(record.KeyGroup(j.ID, i)) != nil
-	}
-	if mayHaveActed && !w.trustsOperator {
-		w.atMostOnce.add(maxEffectsNamed, "step "+s.Name+w.of(j))
 	}
 }
 
 // repeatsTasks notes a step that starts clean, if it has tasks that succeeded and has no compensation.
 func (w *effectsWalk) repeatsTasks(j *job.Job, i uint32) {
 	s := j.Plan.Steps[i].Step
+	if s.Finally {
+		w.restartsAtMostOnce(j, i)
+	}
 	if !irreversible(*s) {
 		return
 	}
@@ -260,6 +250,8 @@ func (w *effectsWalk) repeatsTasks(j *job.Job, i uint32) {
 		w.repeats.add(maxEffectsNamed, "step "+s.Name+w.of(j)+" (succeeded, has no compensation)")
 	} else if mayHaveActed && !w.trustsOperator && w.v.State.Version >= meta.VersionRepair {
 		w.repeats.add(maxEffectsNamed, "step "+s.Name+w.of(j)+" (may have had an effect, has no compensation)")
+	} else {
+		w.restartsAtMostOnce(j, i)
 	}
 }
 
@@ -383,10 +375,6 @@ func (w *effectsWalk) allCertain(j *job.Job) bool {
 
 func onlyTasks(g *dag.Graph) bool {
 	return g.Again == nil && !g.Parental() && !g.Listens() && len(g.FunctionSteps()) == 0
-}
-
-func hasAtMostOnce(j *job.Job) bool {
-	return slices.ContainsFunc(j.Plan.Steps, func(sp job.StepPlan) bool { return sp.Opts.AtMostOnce })
 }
 
 // child loads the child of a step, item or call. It returns nil if that is gone or over budget.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -101,6 +102,23 @@ func TestRetry_ReportsAnAtMostOnceTaskThatMayHaveHadItsEffect(t *testing.T) {
 	items := fsmtest.Build(t, "items", func(b *dag.Builder) {
 		b.Output(b.Map("do", dag.Step{Task: "do", Input: dag.Input(), Options: once}))
 	})
+	saga := fsmtest.Build(t, "saga", func(b *dag.Builder) {
+		shipped := b.Task("ship", dag.Step{Task: "ship", Input: dag.Input(), Undo: &dag.Undo{Task: "undo"}})
+		b.Output(b.Map("do", dag.Step{Task: "do", Input: shipped, Options: once}))
+	})
+	compensate := func(d *driver) {
+		d.finish("ship[1]")
+		interrupt(d)
+		d.finish("undo")
+	}
+	finally := fsmtest.Build(t, "finally", func(b *dag.Builder) {
+		b.Output(b.Task("do", dag.Step{Task: "do", Input: dag.Input()}))
+		b.Task("last", dag.Step{Task: "last", Input: dag.Input(), Finally: true, Options: once})
+	})
+	cleanUp := func(d *driver) {
+		reject(d)
+		d.finish("last1")
+	}
 	children := parent(t, dag.StepJobs, task(once), dag.Options{}, false)
 	for _, c := range []struct {
 		name  string
@@ -112,6 +130,8 @@ func TestRetry_ReportsAnAtMostOnceTaskThatMayHaveHadItsEffect(t *testing.T) {
 		{"interrupted", task(once), `1`, interrupt, true},
 		{"canceled", task(once), `1`, cancel, true},
 		{"an item", items, `[1]`, interrupt, true},
+		{"an item after a compensated step", saga, `[1]`, compensate, true},
+		{"a finally step", finally, `1`, cleanUp, true},
 		{"a later child", children, `[0,1]`, rejectThenInterrupt, true},
 		{"rejected", task(once), `1`, reject, false},
 		{"an ordinary task", task(dag.Options{}), `1`, cancel, false},
@@ -122,5 +142,22 @@ func TestRetry_ReportsAnAtMostOnceTaskThatMayHaveHadItsEffect(t *testing.T) {
 		if got := fmt.Sprint(d.retryEffects().Warnings); strings.Contains(got, "at-most-once") != c.warns {
 			t.Errorf("%s: the warnings are %s", c.name, got)
 		}
+	}
+}
+
+func TestRepair_ReportsOnlyTheAtMostOnceTasksThatWereNotRuledOut(t *testing.T) {
+	d := newDriver(t, meta.Version)
+	d.do(fsmtest.Submit("a", fsmtest.Build(t, "order", func(b *dag.Builder) {
+		once := dag.Options{AtMostOnce: true}
+		b.Task("mail", dag.Step{Task: "do", Input: dag.Const([]byte("0")), Options: once})
+		b.Output(b.Task("ship", dag.Step{Task: "ship", Input: dag.Input(), Options: once}))
+	}), `1`))
+	d.do(fsmtest.Release(d.take("ship1")))
+	v := d.M.View()
+	defer v.Close()
+	effects, err := v.RepairEffects(jobA, job.Repair{Input: []byte("2"), NoEffect: []string{"ship"}})
+	got := fmt.Sprint(effects.Warnings)
+	if err != nil || !strings.Contains(got, "step mail") || strings.Contains(got, "step ship") {
+		t.Errorf("the warnings are %s, with the error %v", got, err)
 	}
 }
