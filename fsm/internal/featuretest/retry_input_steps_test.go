@@ -270,3 +270,28 @@ func TestRetryInput_RepeatsOnlyTasksThatHaveBegun(t *testing.T) {
 		t.Errorf("the plan (-want +got):\n%s", diff)
 	}
 }
+
+// No key protects an at-most-once task, so a retry with the old input would repeat its effect.
+func TestRetryInput_AdvisesNoPlainRetryAfterAnAtMostOnceEffect(t *testing.T) {
+	for _, kind := range []string{"task", "map"} {
+		for once, want := range map[bool]string{false: "continues", true: "do not retry the job"} {
+			s := newUndoScenario(t, meta.Version)
+			s.hangs = nameSet("pay")
+			step := oneAttempt(plainStep(in))
+			step.Options.AtMostOnce = once
+			running := s.nextGrant(s.submit("[1,2]", func(b *dag.Builder) {
+				if kind == "map" {
+					b.Output(b.Map("pay", oneByOne(step)))
+				} else {
+					b.Output(b.Task("pay", step))
+				}
+			}))
+			s.Apply(lostResponse(running))
+			message := s.Apply(retryWith(jobA, "[3]")).Answers[0].Refusal.Message
+			_, otherwise, _ := strings.Cut(message, "Otherwise")
+			if !strings.Contains(otherwise, want) || strings.Contains(otherwise, "`fanfold") == once {
+				t.Errorf("%s, at most once %v: %s", kind, once, message)
+			}
+		}
+	}
+}

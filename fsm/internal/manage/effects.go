@@ -48,6 +48,8 @@ func (e Effect) Answer() string {
 	return e.Label
 }
 
+func (e Effect) isAtMostOnce() bool { return !e.isCheck && e.job.AtMostOnce(e.job.Ref(e.step)) }
+
 // answers reports whether a name is an Answer for a label, whatever the key.
 func answers(name, label string) bool {
 	rest, found := strings.CutPrefix(name, label)

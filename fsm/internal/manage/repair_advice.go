@@ -62,6 +62,11 @@ func jobWords(j *job.Job) string { return j.ID.String() + namespaceFlag(j) }
 // plainRetry returns the command that retries j with its old input.
 func plainRetry(j *job.Job) string { return "`fanfold job retry " + jobWords(j) + "`" }
 
+// adviseNoRetry is the advice on an at-most-once step that has had its effect. No key protects it.
+func adviseNoRetry(label string) string {
+	return "do not retry the job, because that would repeat the at-most-once step " + label
+}
+
 // command returns the retry that corrects the target, with the operator's word on some steps.
 func (t repairTarget) command(noEffect []string) string {
 	text := "`fanfold job retry " + jobWords(t.job)
@@ -137,12 +142,16 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 	}
 	item := record.TaskRef{Job: j.ID, Step: i, Shard: group.Fatal - 1}
 	retry := plainRetry(p.top)
+	otherwise := retry + " continues under that key"
+	if j.AtMostOnce(item) {
+		otherwise = adviseNoRetry(s.Name)
+	}
 	r.Message += fmt.Sprintf(". Item %d has failed: look up its idempotency key %s. If nothing has happened under "+
 		"it, let the map tolerate one more item, retry the job with its old input, and when the item has failed "+
 		"again, submit the corrected one as a job of its own. The commands are `fanfold job set %s --step %s "+
-		"--tolerate %d`, %s and %s. Otherwise %s continues under that key",
+		"--tolerate %d`, %s and %s. Otherwise %s",
 		item.Shard, job.IdempotencyKey(item, s.Name, j.TimesUndone(p.a, i, s)), jobWords(j), shellWord(s.Name),
-		group.Dead-group.Discarded+1, retry, submit, retry)
+		group.Dead-group.Discarded+1, retry, submit, otherwise)
 	if stored := p.a.Get(record.KeyTask(item)); stored != nil {
 		w := &job.CappedBuffer{Max: maxShownInput}
 		src := job.Source{InlineValues: j.InlineValues, R: p.a, ID: j.ID, Graph: j.Plan.Graph}
@@ -210,7 +219,10 @@ func (p *planner) refuseOpen() *refusal.Refusal {
 	if hasKeys {
 		advice = "Look up the key at the service that the step calls. If nothing has happened under it, run " + command
 	}
+	once := slices.IndexFunc(p.open, Effect.isAtMostOnce)
 	switch {
+	case hasKeys && sameKeys && once >= 0:
+		advice += ". Otherwise the old input has taken effect: " + adviseNoRetry(p.open[once].Label)
 	case hasKeys && sameKeys:
 		advice += ". Otherwise the old input has taken effect, and " + plainRetry(p.top) +
 			" continues with it under the same key"
