@@ -401,7 +401,7 @@ type FanfoldClient interface {
 	// DrainQueue makes a queue reject new jobs. Waiting jobs still run.
 	DrainQueue(context.Context, *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error)
 	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
-	// PurgeQueue cancels the jobs that are currently waiting in a queue and have not started.
+	// PurgeQueue cancels the jobs that are currently waiting in a queue, even half-finished ones.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
 	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
@@ -2041,7 +2041,7 @@ type FanfoldHandler interface {
 	// DrainQueue makes a queue reject new jobs. Waiting jobs still run.
 	DrainQueue(context.Context, *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error)
 	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
-	// PurgeQueue cancels the jobs that are currently waiting in a queue and have not started.
+	// PurgeQueue cancels the jobs that are currently waiting in a queue, even half-finished ones.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
 	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
 	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
