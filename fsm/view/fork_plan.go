@@ -17,6 +17,7 @@ type forkPlan struct {
 	actions   []dag.RerunAction
 	leftOut   []bool                      // steps that are omitted and that nothing in the fork refers to
 	decidedBy map[record.KeyHash]dag.Expr // replacements for the expressions of conditions
+	undone    namedList                   // compensated steps that do not run again, because their results are given
 }
 
 // reused reports whether the fork keeps the result of step i.
@@ -44,6 +45,9 @@ func (v View) planFork(j *job.Job, from string, newInput bool, results map[strin
 			return nil, refusal.New(refusal.CodeInvalid,
 				"step %s runs in the new job: give results only of steps that do not come after %q",
 				g.Steps[i].Name, from)
+		}
+		if p.history[i].Compensated && !g.Steps[i].Finally {
+			p.undone.add(maxEffectsNamed, "step "+g.Steps[i].Name)
 		}
 		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
 			// Steps that depend on a compensated result run again, as in a retry.

@@ -117,6 +117,10 @@ func (v View) checkFork(f *Fork, id record.JobID, p *forkPlan, input []byte, cut
 	if list := repeats.String(); list != "" {
 		f.Warnings = append(f.Warnings, "the new job has new idempotency keys, and may repeat the effect of "+list)
 	}
+	if list := p.undone.String(); list != "" {
+		f.Warnings = append(f.Warnings, "the new job can succeed without the effect of "+list+", which was "+
+			"compensated and does not run again if its result is given: fork from it instead")
+	}
 	if lacks := v.forkLacks(j); lacks != "" {
 		f.Warnings = append(f.Warnings, "even as a replacement, the new job lacks what a retry would keep: "+lacks)
 	}
