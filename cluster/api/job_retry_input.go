@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -49,7 +50,28 @@ func (s *server) retryJobWithInput(
 	if a.Job != id {
 		res.Resumed = a.Job.String()
 	}
-	return res, err
+	if err != nil {
+		v := s.host.Machine().View()
+		defer v.Close()
+		return res, withCaution(v, id, repair, err)
+	}
+	return res, nil
+}
+
+// withCaution adds to the refusal of a repair what the retry that it advises may do twice. The state
+// machine leaves that out, because reading it would change what the log entry costs.
+func withCaution(v *fsm.View, id fsm.JobID, repair fsm.Repair, err error) error {
+	var refused *fsm.Refusal
+	if !errors.As(err, &refused) || refused.Code != fsm.CodeConflict {
+		return err
+	}
+	caution, _ := v.RepairCaution(id, repair) // the refusal matters more than a failure to read
+	if caution == "" {
+		return err
+	}
+	extended := *refused
+	extended.Message += ". " + caution
+	return &extended
 }
 
 // maxStepNames limits the names in a repair together, so that its log entry stays small.
@@ -93,7 +115,8 @@ func previewRetryWithInput(
 	if err != nil {
 		return nil, err
 	}
-	return previewRepair(v, id, repair)
+	preview, err := previewRepair(v, id, repair)
+	return preview, withCaution(v, id, repair, err)
 }
 
 func previewRepair(v *fsm.View, id fsm.JobID, repair fsm.Repair) (*apiv1.PreviewRerunResponse, error) {

@@ -2,11 +2,14 @@ package view
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+const atMostOnceHarm = "restarts at-most-once tasks that may already have had their effect: "
 
 // restartsAtMostOnce notes an at-most-once step that runs again, if it has begun and its task was not
 // rejected. Whether it keeps its idempotency key does not matter, because no key protects such a task.
@@ -25,21 +28,43 @@ func (w *effectsWalk) restartsAtMostOnce(j *job.Job, i uint32) {
 	if !s.Single() { // no mark says how its items have ended
 		mayHaveActed = w.v.Disk.Get(record.KeyGroup(j.ID, i)) != nil
 	}
-	if mayHaveActed && !w.isRuledOut(j, s.Name) {
-		w.atMostOnce.add(maxEffectsNamed, "step "+s.Name+w.of(j))
+	if !mayHaveActed || (w.repair != nil && w.repair.Addresses(j.ID, i)) {
+		return
 	}
+	name := "step " + s.Name + w.of(j)
+	if !s.Single() {
+		name = "the items of " + name + " that have started and not succeeded"
+	}
+	w.atMostOnce.add(maxEffectsNamed, name)
 }
 
-// isRuledOut reports whether a repair names the step as having had no effect. Such a label is "ship"
-// or "ship@1", and "deliver/ship" in a child job.
-func (w *effectsWalk) isRuledOut(j *job.Job, step string) bool {
-	return slices.ContainsFunc(w.ruledOut, func(label string) bool {
-		path, _, _ := strings.Cut(label, "@")
-		if j.ID == w.asked {
-			return path == step
-		}
-		return strings.HasSuffix(path, "/"+step)
-	})
+// RepairCaution returns a sentence to add to the refusal of a repair, or "". A refusal covers the steps
+// whose input changes, but the retry that it advises restarts the others too.
+func (v View) RepairCaution(id record.JobID, repair job.Repair) (caution string, err error) {
+	defer record.Catch(&err)
+	w := v.newWalk(id)
+	if w.repair = v.tryRepair(id, repair); w.repair == nil {
+		return "", nil
+	}
+	list := w.start(nil).atMostOnce.String()
+	if list == "" {
+		return "", nil
+	}
+	return "Check first, because any retry " + atMostOnceHarm + list, nil
+}
+
+// tryRepair returns the plan of a repair, even if it is rejected, or nil if the job cannot be retried.
+func (v View) tryRepair(id record.JobID, repair job.Repair) *manage.RepairPlan {
+	family := v.records()
+	j := family.Job(id)
+	if j == nil || !family.Since(meta.VersionRepair) {
+		return nil
+	}
+	if root, r := manage.RepairRoot(family, j, repair); r != nil || v.MayRetry(root.ID) != nil {
+		return nil
+	}
+	plan, _ := manage.PlanRepair(family, j, repair)
+	return plan
 }
 
 func hasAtMostOnce(j *job.Job) bool {

@@ -54,7 +54,9 @@ func (v View) RepairEffects(id record.JobID, repair job.Repair) (effects RetryEf
 	defer record.Catch(&err)
 	w := v.newWalk(id)
 	w.trustsOperator = len(repair.NoEffect) > 0 && len(repair.Input) > 0
-	w.ruledOut = repair.NoEffect
+	if len(repair.NoEffect) > 0 {
+		w.repair = v.tryRepair(id, repair)
+	}
 	return w.start(nil).effects(), nil
 }
 
@@ -110,7 +112,7 @@ type effectsWalk struct {
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
-	ruledOut       []string // the labels of those steps
+	repair         *manage.RepairPlan // nil for a plain retry
 
 	repeats, forgets, drops, loops, signals namedList
 	atMostOnce                              namedList // such steps that may have had an effect
@@ -166,7 +168,7 @@ func (w *effectsWalk) harm() string {
 		parts = append(parts, "repeats, under new idempotency keys, "+list)
 	}
 	if list := w.atMostOnce.String(); list != "" {
-		parts = append(parts, "restarts at-most-once tasks that may already have had their effect: "+list)
+		parts = append(parts, atMostOnceHarm+list)
 	}
 	if list := w.forgets.String(); list != "" {
 		parts = append(parts, "removes steps whose effects stay, so the job may repeat an effect "+

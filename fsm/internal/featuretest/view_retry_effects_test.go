@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
@@ -159,5 +160,51 @@ func TestRepair_ReportsOnlyTheAtMostOnceTasksThatWereNotRuledOut(t *testing.T) {
 	got := fmt.Sprint(effects.Warnings)
 	if err != nil || !strings.Contains(got, "step mail") || strings.Contains(got, "step ship") {
 		t.Errorf("the warnings are %s, with the error %v", got, err)
+	}
+}
+
+func TestRepair_RulesOutAnAtMostOnceTaskOnlyInItsOwnChildJob(t *testing.T) {
+	child := fsmtest.Build(t, "child", func(b *dag.Builder) {
+		b.Output(b.Task("ship", dag.Step{Task: "ship", Input: dag.Input(), Options: dag.Options{AtMostOnce: true}}))
+		b.Task("note", dag.Step{Task: "note", Input: dag.Input(), After: []string{"ship"}})
+	})
+	d := newDriver(t, meta.Version)
+	d.do(fsmtest.Submit("a", fsmtest.Build(t, "order", func(b *dag.Builder) {
+		b.Output(b.Job("first", child, dag.Step{Input: dag.Input()}))
+		b.Job("second", child, dag.Step{Input: dag.Const([]byte("0"))})
+	}), `1`))
+	first, second := d.take("ship1"), d.take("ship0")
+	d.do(fsmtest.Release(first), fsmtest.Release(second))
+	d.wait(hour)
+	v := d.M.View()
+	defer v.Close()
+	effects, err := v.RepairEffects(jobA, job.Repair{Input: []byte("2"), NoEffect: []string{"first/ship"}})
+	caution, _ := v.RepairCaution(jobA, job.Repair{Input: []byte("2")})
+	for _, got := range []string{fmt.Sprint(effects.Warnings), caution} {
+		names := func(id record.JobID) bool { return strings.Contains(got, id.String()) }
+		if err != nil || names(first.Task.Job) || !names(second.Task.Job) {
+			t.Errorf("want a warning about job %s alone, got %q and the error %v", second.Task.Job, got, err)
+		}
+	}
+}
+
+func TestFork_ReportsACompensatedStepWhoseResultIsGiven(t *testing.T) {
+	for _, undo := range []*dag.Undo{nil, {Task: "undo"}} {
+		d := newDriver(t, meta.Version)
+		d.do(fsmtest.Submit("a", fsmtest.Build(t, "order", func(b *dag.Builder) {
+			held := b.Task("hold", dag.Step{Task: "do", Input: dag.Input(), Undo: undo})
+			b.Output(b.Task("pay", dag.Step{Task: "ship", Input: held}))
+		}), `1`))
+		d.finish("do1")
+		d.fail("ship1")
+		if undo != nil {
+			d.finish("undo")
+		}
+		v := d.M.View()
+		fork, err := v.Fork(jobA, "pay", nil, map[string][]byte{"hold": []byte("2")})
+		v.Close()
+		if err != nil || strings.Contains(fmt.Sprint(fork.Warnings), "step hold") != (undo != nil) {
+			t.Errorf("with the compensation %v, the fork is %+v, with the error %v", undo, fork, err)
+		}
 	}
 }

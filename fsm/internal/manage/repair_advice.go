@@ -135,7 +135,11 @@ func (p *planner) adviseOnItem(r *refusal.Refusal, j *job.Job, i uint32) *refusa
 	if s.Kind != dag.StepMap || group == nil || j.Steps[i].Compensated() {
 		return r
 	}
-	submit := "`fanfold submit --task " + shellWord(s.Task) + namespaceFlag(j) + " -i ITEM`"
+	submit := "`fanfold submit --task " + shellWord(s.Task) + namespaceFlag(j)
+	if j.AtMostOnce(j.Ref(i)) { // the option may come from the workflow, which the new job lacks
+		submit += " --at-most-once"
+	}
+	submit += " -i ITEM`"
 	if group.Fatal == 0 { // the map runs all items, or was stopped from outside
 		r.Message += ". Submit a corrected item alone, once you know that it has had no effect, with " + submit
 		return r

@@ -23,7 +23,14 @@ type RepairPlan struct {
 
 	pending   []pendingRepair // for that job, and then for each ancestor that resumes it
 	confirmed []Effect        // what the operator has ruled out
+	open      []Effect        // what a refusal asks the operator to look up
 	examined  int
+}
+
+// Addresses reports whether the operator has ruled out an effect of a step, or is asked about one.
+func (p *RepairPlan) Addresses(id record.JobID, step uint32) bool {
+	isOfStep := func(e Effect) bool { return e.job.ID == id && e.step == step }
+	return slices.ContainsFunc(p.confirmed, isOfStep) || slices.ContainsFunc(p.open, isOfStep)
 }
 
 // correction is the new input of one job of a family.
@@ -96,11 +103,15 @@ func PlanRepair(a Records, j *job.Job, asked job.Repair) (*RepairPlan, *refusal.
 		r = p.addAncestors(plan)
 	}
 	plan.examined = maxExamined - p.left
-	if r = cmp.Or(r, p.checkLabels(), p.refuseOpen()); r != nil {
+	plan.confirmed = p.confirmed
+	if r = cmp.Or(r, p.checkLabels()); r != nil {
+		return plan, r
+	}
+	if r = p.refuseOpen(); r != nil {
+		plan.open = p.open[:min(len(p.open), maxAsked)]
 		return plan, r
 	}
 	plan.Warnings = append(p.warnings, p.closingWarnings()...)
-	plan.confirmed = p.confirmed
 	return plan, nil
 }
 
