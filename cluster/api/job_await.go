@@ -209,7 +209,9 @@ func (a *awaitCall) lookUp(ctx context.Context, stream resultSender) error {
 
 // sendSuccesses answers the jobs whose results can be read without a view, and returns the others.
 func (a *awaitCall) sendSuccesses(stream resultSender, ids []fsm.JobID) (rest []fsm.JobID, err error) {
-	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
+	out := a.s.newResultBatcher(stream)
+	defer out.endTurn()
+	out.takeTurn()
 	jobs, err := a.s.host.Machine().Peek(ids, out.target)
 	if err != nil {
 		return nil, err
@@ -247,10 +249,12 @@ func (a *awaitCall) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 // sendFinished answers the jobs that the waiter has reported. Most notifications include the
 // result. A failed job may have been retried since; then the call waits for it to finish again.
 func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finished []fsm.Finished) error {
-	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
+	out := a.s.newResultBatcher(stream)
+	defer out.endTurn()
 	var rest []fsm.JobID
 	var heard map[fsm.JobID]fsm.Finished
 	for _, f := range finished {
+		out.takeTurn()
 		doc, ok := f.Result()
 		if !ok || !a.claim(f.Job, f.Namespace) {
 			if heard == nil {
@@ -284,8 +288,10 @@ func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finis
 func (a *awaitCall) sendResults(stream resultSender, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished) error {
 	v := a.s.host.Machine().View()
 	defer v.Close()
-	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
+	out := a.s.newResultBatcher(stream)
+	defer out.endTurn()
 	for _, id := range ids {
+		out.takeTurn()
 		r, err := a.resultOf(v, id, heard[id])
 		if err != nil {
 			return err
@@ -298,32 +304,6 @@ func (a *awaitCall) sendResults(stream resultSender, ids []fsm.JobID, heard map[
 		}
 	}
 	return out.flush()
-}
-
-// resultBatcher groups results into messages of about target bytes.
-type resultBatcher struct {
-	stream  resultSender
-	target  int
-	results []*apiv1.JobResult
-	size    int
-}
-
-func (o *resultBatcher) add(r *apiv1.JobResult) error {
-	o.results = append(o.results, r)
-	o.size += len(r.GetResult())
-	if o.size <= o.target {
-		return nil
-	}
-	return o.flush()
-}
-
-func (o *resultBatcher) flush() error {
-	if len(o.results) == 0 {
-		return nil
-	}
-	msg := &apiv1.AwaitJobsResponse{Results: o.results}
-	o.results, o.size = nil, 0
-	return o.stream.Send(msg)
 }
 
 // claim removes a job from the pending set, and reports whether it was pending for this namespace.

@@ -122,6 +122,8 @@ func (s *server) readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResp
 		}
 	}
 	if q.GetWithResult() && j.State.Ended() {
+		s.cfg.Memory.TakeTurn()
+		defer s.cfg.Memory.EndTurn()
 		res.Result, err = convert.JobResult(v, j)
 	}
 	return res, err

@@ -27,17 +27,19 @@ const (
 //
 // A request reserves its memory before it is read, and waits or is rejected if there is no room.
 // So does the download of a stored value. Other responses exist before their size is known, so
-// they are only counted while their clients do not read them. When memory is needed, the transfers
-// that have stalled are aborted, and their clients retry.
+// they are only counted while their clients do not read them, and those with job results are built
+// in turns. When memory is needed, the transfers that have stalled are aborted, and their clients retry.
 type Memory struct {
 	in, out  *pool
+	turns    chan struct{} // has an element for each call between TakeTurn and EndTurn
 	maxBody  int64
 	rejected atomic.Uint64
 }
 
 // NewMemory enforces the limits of a plan.
 func NewMemory(p Plan) *Memory {
-	return &Memory{in: newPool(p.Bytes), out: newPool(p.Bytes), maxBody: p.MaxBody}
+	turns := make(chan struct{}, max(1, p.Bytes/turnBytes))
+	return &Memory{in: newPool(p.Bytes), out: newPool(p.Bytes), turns: turns, maxBody: p.MaxBody}
 }
 
 // MaxBody is Plan.MaxBody.

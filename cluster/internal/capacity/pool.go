@@ -78,9 +78,19 @@ func (p *pool) block(c *blockedCall) {
 		p.abortStalled(stallTime, p.size)
 	}
 	if held > 2*p.size {
-		p.abortStalled(urgentStallTime, 2*p.size)
+		p.relieve()
 	}
 }
+
+// overfull reports whether the blocked calls hold more than twice their share of the memory.
+func (p *pool) overfull() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held > 2*p.size
+}
+
+// relieve aborts calls that have stalled only briefly, until the pool is no longer overfull.
+func (p *pool) relieve() { p.abortStalled(urgentStallTime, 2*p.size) }
 
 func (p *pool) unblock(c *blockedCall) {
 	p.mu.Lock()
