@@ -11,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -201,18 +202,22 @@ func (a *awaitCall) lookUp(ctx context.Context, stream resultSender) error {
 	if _, err := a.eng.ReadIndex(ctx); err != nil {
 		return err
 	}
-	if fresh, err = a.sendSuccesses(stream, fresh); err != nil || len(fresh) == 0 {
+	if fresh, err = a.sendSuccesses(ctx, stream, fresh); err != nil || len(fresh) == 0 {
 		return err
 	}
-	return a.sendResults(stream, fresh, nil)
+	return a.sendResults(ctx, stream, fresh, nil)
 }
 
 // sendSuccesses answers the jobs whose results can be read without a view, and returns the others.
-func (a *awaitCall) sendSuccesses(stream resultSender, ids []fsm.JobID) (rest []fsm.JobID, err error) {
+func (a *awaitCall) sendSuccesses(
+	ctx context.Context, stream resultSender, ids []fsm.JobID,
+) (rest []fsm.JobID, err error) {
 	out := a.s.newResultBatcher(stream)
-	defer out.endTurn()
-	out.takeTurn()
-	jobs, err := a.s.host.Machine().Peek(ids, out.target)
+	defer out.turn.End()
+	jobs, err := capacity.ReadInTurn(ctx, &out.turn, func() ([]fsm.Finished, int, error) {
+		jobs, err := a.s.host.Machine().Peek(ids, out.target)
+		return jobs, resultsSize(jobs), err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -249,12 +254,13 @@ func (a *awaitCall) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 // sendFinished answers the jobs that the waiter has reported. Most notifications include the
 // result. A failed job may have been retried since; then the call waits for it to finish again.
 func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finished []fsm.Finished) error {
+	if err := a.s.cfg.Memory.AwaitRoom(ctx, resultsSize(finished)); err != nil {
+		return err
+	}
 	out := a.s.newResultBatcher(stream)
-	defer out.endTurn()
 	var rest []fsm.JobID
 	var heard map[fsm.JobID]fsm.Finished
 	for _, f := range finished {
-		out.takeTurn()
 		doc, ok := f.Result()
 		if !ok || !a.claim(f.Job, f.Namespace) {
 			if heard == nil {
@@ -271,7 +277,7 @@ func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finis
 	if err := out.flush(); err != nil || len(rest) == 0 {
 		return err
 	}
-	if err := a.sendResults(stream, rest, heard); err != nil {
+	if err := a.sendResults(ctx, stream, rest, heard); err != nil {
 		return err
 	}
 	a.mu.Lock()
@@ -285,14 +291,15 @@ func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finis
 
 // sendResults sends the results of finished jobs, and rejects the IDs that do not exist. If a job
 // was purged after its notification in heard, the result is taken from the notification.
-func (a *awaitCall) sendResults(stream resultSender, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished) error {
+func (a *awaitCall) sendResults(
+	ctx context.Context, stream resultSender, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished,
+) error {
 	v := a.s.host.Machine().View()
 	defer v.Close()
 	out := a.s.newResultBatcher(stream)
-	defer out.endTurn()
+	defer out.turn.End()
 	for _, id := range ids {
-		out.takeTurn()
-		r, err := a.resultOf(v, id, heard[id])
+		r, err := a.resultOf(ctx, out, v, id, heard[id])
 		if err != nil {
 			return err
 		}
@@ -335,14 +342,22 @@ func (a *awaitCall) claimLocked(id fsm.JobID, namespace string) bool {
 
 // resultOf returns a job's result and removes the job from the pending set. It returns nil if the
 // job is still running or was already answered.
-func (a *awaitCall) resultOf(v *fsm.View, id fsm.JobID, heard fsm.Finished) (*apiv1.JobResult, error) {
+func (a *awaitCall) resultOf(
+	ctx context.Context, out *resultBatcher, v *fsm.View, id fsm.JobID, heard fsm.Finished,
+) (*apiv1.JobResult, error) {
 	a.mu.Lock()
 	ns, open := a.pending[id]
 	a.mu.Unlock()
 	if !open {
 		return nil, nil
 	}
-	res, err := finalResult(v, id, ns)
+	res, err := capacity.ReadInTurn(ctx, &out.turn, func() (*apiv1.JobResult, int, error) {
+		res, err := finalResult(v, id, ns)
+		return res, out.size + len(res.GetResult()), err
+	})
+	if err != nil && errors.Is(err, context.Cause(ctx)) { // it ends the call, and is no answer for this job
+		return nil, err
+	}
 	if errors.Is(err, fsm.ErrNotFound) && heard.Namespace == ns {
 		res, err = convert.PurgedResult(heard)
 	}

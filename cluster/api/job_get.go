@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/engine"
@@ -31,7 +32,7 @@ func (s *server) GetJob(
 	ctx context.Context, req *connect.Request[apiv1.GetJobRequest],
 ) (*connect.Response[apiv1.GetJobResponse], error) {
 	if isStale(req.Msg.GetConsistency()) {
-		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.GetJob, s.readJob)
+		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.GetJob, s.jobReader(ctx))
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.GetJob, s.getJob)
 }
@@ -82,7 +83,7 @@ func (s *server) getJob(ctx context.Context, eng *engine.Engine, q *apiv1.GetJob
 // jobWithProgress reads a job from this node's state, and adds the progress that workers have
 // reported to the leader.
 func (s *server) jobWithProgress(ctx context.Context, eng *engine.Engine, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
-	res, err := withView(ctx, s, q, s.readJob)
+	res, err := withView(ctx, s, q, s.jobReader(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +95,12 @@ func ended(res *apiv1.GetJobResponse) bool {
 	return state.Ended()
 }
 
-func (s *server) readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+// jobReader returns readJob for one call.
+func (s *server) jobReader(ctx context.Context) func(*fsm.View, *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	return func(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) { return s.readJob(ctx, v, q) }
+}
+
+func (s *server) readJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
 	id, err := convert.ParseJobID(q.GetId())
 	if err != nil {
 		return nil, err
@@ -122,9 +128,12 @@ func (s *server) readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResp
 		}
 	}
 	if q.GetWithResult() && j.State.Ended() {
-		s.cfg.Memory.TakeTurn()
-		defer s.cfg.Memory.EndTurn()
-		res.Result, err = convert.JobResult(v, j)
+		turn := s.cfg.Memory.NewTurn()
+		defer turn.End()
+		res.Result, err = capacity.ReadInTurn(ctx, &turn, func() (*apiv1.JobResult, int, error) {
+			result, err := convert.JobResult(v, j)
+			return result, len(result.GetResult()), err
+		})
 	}
 	return res, err
 }
@@ -137,12 +146,14 @@ func (s *server) TraceJob(ctx context.Context, namespace, id string) (*jobtrace.
 	if err := s.authorize(ctx, q); err != nil {
 		return nil, s.fail(err)
 	}
-	trace, err := withView(ctx, s, q, s.traceJob)
+	trace, err := withView(ctx, s, q, func(v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
+		return s.traceJob(ctx, v, q)
+	})
 	return trace, s.fail(err)
 }
 
-func (s *server) traceJob(v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
-	res, err := s.readJob(v, q)
+func (s *server) traceJob(ctx context.Context, v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
+	res, err := s.readJob(ctx, v, q)
 	if err != nil {
 		return nil, err
 	}

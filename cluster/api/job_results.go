@@ -2,37 +2,30 @@ package api
 
 import (
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// resultBatcher groups results into messages of about target bytes. It has a turn of the node's
-// memory while it collects a message, and none while it waits for its client.
+// resultsSize returns the bytes of the results that the notifications include.
+func resultsSize(jobs []fsm.Finished) (size int) {
+	for _, j := range jobs {
+		doc, _ := j.Result()
+		size += len(doc)
+	}
+	return size
+}
+
+// resultBatcher groups results into messages of about target bytes.
 type resultBatcher struct {
 	stream  resultSender
-	memory  *capacity.Memory
-	hasTurn bool
+	turn    capacity.Turn // for reading the results of one message
 	target  int
 	results []*apiv1.JobResult
 	size    int
 }
 
 func (s *server) newResultBatcher(stream resultSender) *resultBatcher {
-	return &resultBatcher{stream: stream, memory: s.cfg.Memory, target: s.messageBytes()}
-}
-
-// takeTurn must precede the reading of a result. The turn lasts until flush or endTurn.
-func (o *resultBatcher) takeTurn() {
-	if !o.hasTurn {
-		o.memory.TakeTurn()
-		o.hasTurn = true
-	}
-}
-
-func (o *resultBatcher) endTurn() {
-	if o.hasTurn {
-		o.hasTurn = false
-		o.memory.EndTurn()
-	}
+	return &resultBatcher{stream: stream, turn: s.cfg.Memory.NewTurn(), target: s.messageBytes()}
 }
 
 func (o *resultBatcher) add(r *apiv1.JobResult) error {
@@ -46,7 +39,7 @@ func (o *resultBatcher) add(r *apiv1.JobResult) error {
 
 // flush ends the turn, and sends the results that have been added.
 func (o *resultBatcher) flush() error {
-	o.endTurn()
+	o.turn.End()
 	if len(o.results) == 0 {
 		return nil
 	}

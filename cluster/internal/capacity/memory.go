@@ -31,15 +31,19 @@ const (
 // in turns. When memory is needed, the transfers that have stalled are aborted, and their clients retry.
 type Memory struct {
 	in, out  *pool
-	turns    chan struct{} // has an element for each call between TakeTurn and EndTurn
+	turns    chan struct{} // has an element for each Turn that is taken
+	paused   chan struct{} // has an element for each call that is next to get room for a large response
 	maxBody  int64
 	rejected atomic.Uint64
 }
 
 // NewMemory enforces the limits of a plan.
 func NewMemory(p Plan) *Memory {
-	turns := make(chan struct{}, max(1, p.Bytes/turnBytes))
-	return &Memory{in: newPool(p.Bytes), out: newPool(p.Bytes), turns: turns, maxBody: p.MaxBody}
+	turns := max(1, p.Bytes/turnBytes)
+	return &Memory{
+		in: newPool(p.Bytes), out: newPool(p.Bytes), maxBody: p.MaxBody,
+		turns: make(chan struct{}, turns), paused: make(chan struct{}, turns),
+	}
 }
 
 // MaxBody is Plan.MaxBody.
