@@ -13,6 +13,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -234,9 +235,9 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 		t.Fatal(err)
 	}
 	eng := w.leader.eng.Load()
-	a := &awaitCall{
-		s: &server{host: w.leader}, eng: eng, waiter: eng.Await(), added: make(chan struct{}, 1), pending: map[fsm.JobID]string{id: "default"},
-	}
+	s := &server{host: w.leader, cfg: Config{Memory: capacity.NewMemory(capacity.NewPlan(0, 0))}}
+	a := s.newAwaitCall(eng)
+	a.pending[id] = "default"
 	defer a.waiter.Close()
 	if err := a.waiter.Add(t.Context(), id); err != nil {
 		t.Fatal(err)
