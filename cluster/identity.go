@@ -43,18 +43,22 @@ func (n *Node) currentIdentity() datadir.Identity {
 	return n.identity
 }
 
-// changeIdentity durably updates node.json.
+// changeIdentity durably updates node.json. It holds no mutex while it waits for the disk, because
+// every status report reads the identity, and a wait for a mutex stops the clock of a simulation.
 func (n *Node) changeIdentity(change func(*datadir.Identity)) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	changed := n.identity
+	n.identityWrite <- struct{}{}
+	defer func() { <-n.identityWrite }()
+	current := n.currentIdentity()
+	changed := current
 	change(&changed)
-	if changed == n.identity {
+	if changed == current {
 		return nil
 	}
 	if err := datadir.WriteIdentity(n.cfg.FS, n.cfg.DataDir, changed); err != nil {
 		return err
 	}
+	n.identityMu.Lock()
+	defer n.identityMu.Unlock()
 	n.identity = changed
 	return nil
 }

@@ -90,6 +90,7 @@ type Node struct {
 
 	identityMu     sync.Mutex
 	identity       datadir.Identity
+	identityWrite  chan struct{} // semaphore; see changeIdentity
 	clusterIDSaved atomic.Bool   // the state's cluster ID is in node.json
 	membershipLock chan struct{} // semaphore; see lockMembership
 	removals       removals
@@ -131,6 +132,7 @@ func Open(cfg Config) (*Node, error) {
 		process:        rand.Text(),
 		checks:         newStateChecks(),
 		latencies:      metrics.NewLatencies(),
+		identityWrite:  make(chan struct{}, 1),
 		membershipLock: make(chan struct{}, 1),
 		bootstrapDone:  make(chan struct{}),
 		writesPending:  make(chan struct{}, 1),
