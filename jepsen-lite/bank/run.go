@@ -213,7 +213,7 @@ func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error)
 		}
 		if s.Violated() {
 			r.take(s, nil)
-			r.Why = "without a bug, " + strings.Join(r.Others, ", ") + " was violated"
+			r.Why = "without a bug, " + strings.Join(r.Others, ", ") + " was violated" + firstViolation(s)
 			return r, nil
 		}
 		r.Why = ""
@@ -226,6 +226,16 @@ func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error)
 	return r, nil
 }
 
+// firstViolation describes what went wrong in a run. A simulation leaves no directory to look into.
+func firstViolation(s *trial.Summary) string {
+	for _, v := range s.Verdicts {
+		if len(v.Violations) > 0 {
+			return ": " + v.Violations[0]
+		}
+	}
+	return ""
+}
+
 // simulated converts the totals of a simulation campaign into the summary of one run.
 func simulated(t *sim.Totals) *trial.Summary {
 	s := &trial.Summary{Workload: "sim"}
@@ -233,7 +243,7 @@ func simulated(t *sim.Totals) *trial.Summary {
 		s.Verdicts = append(s.Verdicts, f.Result.Broken...)
 		if f.Result.Error != "" {
 			v := evidence.Verdict{ID: "L5", Count: 1}
-			v.Violate(f.Result.Error)
+			v.Violate(fmt.Sprintf("seed %d: %s", f.Seed, f.Result.Error))
 			s.Verdicts = append(s.Verdicts, v)
 		}
 	}
