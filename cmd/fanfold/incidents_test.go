@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,7 +137,10 @@ func TestIncidents_AreSevereUntilTheyAreResolved(t *testing.T) {
 			s.contains(s.run(s.alerts("WORKER_FAILING", "Worker bad").Command), "bad")
 			stop()
 			s.submit("mail", 20, behavior{})
-			s.resolve(s.listed("DEAD_JOBS"))
+			dryRun := s.listed("DEAD_JOBS").Command
+			s.contains(s.run(dryRun), "at-most-once")
+			s.run(strings.TrimSuffix(dryRun, " --dry-run"))
+			s.allEnd()
 		},
 	})
 }
