@@ -2,6 +2,7 @@ package jsontype
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -26,6 +27,28 @@ type Field struct {
 // Matches reports whether encoding/json would decode a member into the field, if no other field has
 // exactly that name.
 func (f Field) Matches(name string) bool { return strings.EqualFold(f.Name, name) }
+
+// Precedes reports whether encoding/json prefers f for a member that matches both fields, and has
+// exactly the name of neither. Go 1.26 takes the first field, and Go 1.27 the first of the shallowest.
+func (f Field) Precedes(other Field) bool {
+	if structfield.RewrittenJSON && len(f.Index) != len(other.Index) {
+		return len(f.Index) < len(other.Index)
+	}
+	return slices.Compare(f.Index, other.Index) < 0
+}
+
+// FieldFor returns the field of a struct into which encoding/json decodes a member.
+func FieldFor(t reflect.Type, name string) (best Field, found bool) {
+	for _, f := range Members(t) {
+		if f.Name == name {
+			return f, true
+		}
+		if f.Matches(name) && (!found || f.Precedes(best)) {
+			best, found = f, true
+		}
+	}
+	return best, found
+}
 
 // Members lists the fields of a struct in their order, by encoding/json's rules: embedded structs
 // are flattened, the shallowest name wins, at the same depth a tagged one, and otherwise none. The

@@ -65,7 +65,7 @@ func Lookup(t reflect.Type, pointer string) (*dag.As, error) {
 		case t == nil || t.Kind() == reflect.Interface || hasMethods(t):
 			t = nil
 		case t.Kind() == reflect.Struct:
-			f, ok := fieldCalled(t, name)
+			f, ok := jsontype.FieldFor(t, name)
 			if !ok {
 				return nil, fmt.Errorf("%v has no field %q in its JSON", t, name)
 			}
@@ -90,17 +90,4 @@ func Lookup(t reflect.Type, pointer string) (*dag.As, error) {
 		a.Zero = Zero(t)
 	}
 	return a, nil
-}
-
-// fieldCalled returns the field into which encoding/json decodes a member.
-func fieldCalled(t reflect.Type, name string) (jsontype.Field, bool) {
-	fields := jsontype.Members(t)
-	i := slices.IndexFunc(fields, func(f jsontype.Field) bool { return f.Name == name })
-	if i < 0 {
-		i = slices.IndexFunc(fields, func(f jsontype.Field) bool { return f.Matches(name) })
-	}
-	if i < 0 {
-		return jsontype.Field{}, false
-	}
-	return fields[i], true
 }

@@ -181,8 +181,8 @@ func memberOf(owner reflect.Type, f jsontype.Field) dag.Member {
 	}
 	for _, other := range jsontype.Members(owner) {
 		if other.Name != f.Name && other.Matches(f.Name) {
-			// A name that equals neither exactly goes to the first of the two fields.
-			m.Exact = m.Exact || slices.Compare(other.Index, f.Index) < 0
+			// A name that equals neither exactly goes to one of the two fields.
+			m.Exact = m.Exact || other.Precedes(f)
 			m.Except = append(m.Except, other.Name)
 		}
 	}

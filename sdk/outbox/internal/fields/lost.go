@@ -46,14 +46,9 @@ func checkValue(v any, t reflect.Type) error {
 }
 
 func checkStruct(object map[string]any, t reflect.Type) error {
-	members := jsontype.Members(t)
 	for _, name := range slices.Sorted(maps.Keys(object)) {
-		at := slices.IndexFunc(members, func(f jsontype.Field) bool { return f.Name == name })
-		if at < 0 {
-			at = slices.IndexFunc(members, func(f jsontype.Field) bool { return f.Matches(name) })
-		}
-		if at >= 0 {
-			if err := checkValue(object[name], members[at].Type); err != nil {
+		if field, ok := jsontype.FieldFor(t, name); ok {
+			if err := checkValue(object[name], field.Type); err != nil {
 				return err
 			}
 		} else if !isZero(object[name]) {
