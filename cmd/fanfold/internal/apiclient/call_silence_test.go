@@ -37,6 +37,7 @@ func TestCall_ASlowCallLeavesOnlyASilentNode(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			network := pipenet.New()
+			defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
 			defer network.Close()
 			for address, delay := range map[string]time.Duration{"slow:1": 5 * time.Minute, "quick:1": 0} {
 				listener, err := network.Listen(address)

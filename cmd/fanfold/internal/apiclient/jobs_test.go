@@ -39,6 +39,7 @@ func (n *searchingNode) ListJobs(
 func withSearchingNode(t *testing.T, test func(*testing.T, *Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := pipenet.New()
+		defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
 		defer network.Close()
 		listener, err := network.Listen("slow:1")
 		if err != nil {
