@@ -38,9 +38,10 @@ func (t *Turn) End() {
 	}
 }
 
-// ReadInTurn takes the turn unless it is taken, and returns the value that read returns. The size of the
-// response is known only after the read. If that size is large and there is no room, the call drops the
-// value, waits, and reads again. A waiting call thus holds no result, and no small response waits behind it.
+// ReadInTurn takes the turn unless it is taken, and returns the value that read returns. The size of
+// the response is known only after the read. If that size is large and there is no room, the call
+// drops the value, waits, and reads again. A waiting call thus holds at most smallBytes of earlier
+// results, and no small response waits behind it.
 func ReadInTurn[T any](ctx context.Context, t *Turn, read func() (value T, size int, err error)) (T, error) {
 	t.take()
 	value, size, err := read()
