@@ -96,3 +96,11 @@ func (n *Node) fail(code int, reason string) {
 	n.cfg.Exit(code)
 	n.stop(failure) // reached only in tests, where Exit returns
 }
+
+// failure returns the reason that was passed to fail, or nil if the node has not failed.
+func (n *Node) failure() error {
+	if failed := n.failed.Load(); failed != nil {
+		return failed
+	}
+	return nil
+}

@@ -197,8 +197,8 @@ func (n *Node) open() error {
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
 	n.server = n.newServer(api.New(timedHost{n, n.latencies}, n.apiConfig()))
 	n.learnClusterID()
-	if failed := n.failed.Load(); failed != nil {
-		return failed
+	if err := n.failure(); err != nil {
+		return err
 	}
 	if !known {
 		return nil // nothing is this node's leftover: the state directory may be a link to another's
@@ -303,6 +303,9 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.New("cluster: Run was called twice")
 	}
 	defer close(n.ended)
+	if n.stopped.Err() != nil { // Close may have come first, without waiting, and closed the stores
+		return n.failure()
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.stopped, cancel)()
@@ -343,7 +346,7 @@ func (n *Node) Run(ctx context.Context) error {
 	err := front.Wait()
 	endBackground()
 	err = errors.Join(err, back.Wait())
-	if failed := n.failed.Load(); failed != nil {
+	if failed := n.failure(); failed != nil {
 		return failed
 	}
 	if errors.Is(err, context.Canceled) {

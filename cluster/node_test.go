@@ -118,6 +118,26 @@ func freePorts(t *testing.T, count int) []string {
 	return addresses
 }
 
+// After `go node.Run(ctx)`, Close can come first. Run must then leave the closed log alone, since an
+// error of the log ends the process.
+func TestNode_RunAfterCloseDoesNothing(t *testing.T) {
+	t.Parallel()
+	node, err := Open(Config{
+		NodeID: "n1", DataDir: t.TempDir(), RaftAddress: "127.0.0.1:0", APIAddress: "127.0.0.1:0",
+		Logger: testLogger(),
+		Exit:   func(code int) { t.Errorf("the process exits with %d", code) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Run(t.Context()); err != nil {
+		t.Errorf("Run: %v", err)
+	}
+}
+
 // Three nodes run on real disks and TCP. Replaying each one's log into an empty machine must give
 // the hash that all of them reported.
 func TestNode_ThreeNodesOnDiskAndTCP(t *testing.T) {

@@ -148,6 +148,8 @@ func server(t testing.TB, id, dir string, join ...string) (n *cluster.Node, addr
 func serverWith(t testing.TB, cfg cluster.Config) (n *cluster.Node, address string) {
 	cfg.APIAddress, cfg.RaftAddress = noAddress, noAddress
 	cfg.Logger = quiet.Logger
+	// The default would end the test binary, and the quiet logger would hide why.
+	cfg.OnFatal = func(err *cluster.ExitError) { panic(err) }
 	n = must(cluster.Open(cfg))
 	go n.Run(context.Background())
 	t.Cleanup(func() { _ = n.Close() })
