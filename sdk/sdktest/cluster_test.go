@@ -39,7 +39,7 @@ func sameHashes(t *testing.T, c *sdktest.Cluster, n int) {
 		different[h] = true
 	}
 	if len(hashes) != n || len(different) != 1 {
-		t.Errorf("state hashes %v", hashes)
+		t.Errorf("state hashes %v\n%s", hashes, c.Differences())
 	}
 }
 

@@ -119,14 +119,14 @@ func (n *node) stop() {
 
 // kill simulates a power failure: the node sends nothing more, and loses its unsynced writes.
 func (n *node) kill() {
-	n.mu.Lock()
-	if n.live.Load() == nil {
-		n.mu.Unlock()
+	if n.current() == nil {
 		return
 	}
+	// The network goes first. Otherwise the node could acknowledge writes that its disk no longer gets.
+	n.cluster.unplug(n.peer)
+	n.mu.Lock()
 	n.disk = n.disk.CrashClone(vfs.CrashCloneCfg{})
 	n.log = copyOf(n.log)
 	n.mu.Unlock()
-	n.cluster.unplug(n.peer)
 	n.stop()
 }

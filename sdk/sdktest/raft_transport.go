@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -57,7 +58,7 @@ func (w *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if len(args.Entries) == 0 && now.last > 0 {
 		w.waitForNews(id, now)
 	}
-	err := w.InmemTransport.AppendEntries(id, target, args, resp)
+	err := w.call(target, func() error { return w.InmemTransport.AppendEntries(id, target, args, resp) })
 	w.mu.Lock()
 	again := err != nil && w.lost[id]
 	w.lost[id] = err != nil
@@ -74,6 +75,28 @@ func (w *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		return nil
 	}
 	return err
+}
+
+var errUnplugged = errors.New("sdktest: the node was killed before it responded")
+
+// call makes an RPC, and discards the response if the target was unplugged meanwhile. A killed node
+// still handles the requests that it has received, but loses what it writes for them.
+func (w *raftTransport) call(target raft.ServerAddress, rpc func() error) error {
+	called := w.cluster.transport(target)
+	if err := rpc(); err != nil {
+		return err
+	}
+	if now := w.cluster.transport(target); now == nil || now != called {
+		return errUnplugged
+	}
+	return nil
+}
+
+// transport returns the transport of a running node, or nil.
+func (c *Cluster) transport(address raft.ServerAddress) *raftTransport {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.transports[address]
 }
 
 // responseHeader returns the header of a node's response to a request.
@@ -131,7 +154,7 @@ func (w *raftTransport) waitForContact(target raft.ServerAddress) (deposed bool)
 // RequestVote makes a candidate step down electionTimeout after a denied or failed vote, in place
 // of its own timeout.
 func (w *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	err := w.InmemTransport.RequestVote(id, target, args, resp)
+	err := w.call(target, func() error { return w.InmemTransport.RequestVote(id, target, args, resp) })
 	if err == nil && resp.Granted {
 		return nil
 	}
@@ -293,7 +316,8 @@ func (c *Cluster) rewire() {
 
 // unplug removes a node from the network immediately.
 func (c *Cluster) unplug(p cluster.Peer) {
-	c.net.Kill(p.ID)
+	// Last, because a leader that loses its listener shuts down, and would transfer its leadership.
+	defer c.net.Kill(p.ID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.rewire()

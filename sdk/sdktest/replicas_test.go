@@ -1,0 +1,80 @@
+package sdktest
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
+)
+
+// Differences compares the logs and the stored records of the running nodes. A divergence may depend
+// on timing and not happen again, so its report must be enough to find the cause.
+func (c *Cluster) Differences() string {
+	var report strings.Builder
+	var first *node
+	for _, n := range c.all() {
+		switch {
+		case n.current() == nil:
+		case first == nil:
+			first = n
+		default:
+			names := fmt.Sprintf("(-%s +%s)", first.peer.ID, n.peer.ID)
+			fmt.Fprintf(&report, "log %s:\n%s\n", names, cmp.Diff(first.entries(), n.entries()))
+			fmt.Fprintf(&report, "state %s:\n%s\n", names, cmp.Diff(first.records(), n.records()))
+		}
+	}
+	return report.String()
+}
+
+func (n *node) entries() map[uint64]string {
+	entries := map[uint64]string{}
+	index, _ := n.log.FirstIndex()
+	for entry := new(raft.Log); n.log.GetLog(index, entry) == nil; index++ {
+		entries[index] = fmt.Sprintf("term %d: %x", entry.Term, entry.Data)
+	}
+	return entries
+}
+
+func (n *node) records() map[string]string {
+	records := map[string]string{}
+	v := n.current().Machine().View()
+	defer v.Close()
+	v.Disk.Scan(nil, nil, func(key, value []byte) bool {
+		records[fmt.Sprintf("%x", key)] = fmt.Sprintf("%x", value)
+		return true
+	})
+	return records
+}
+
+// A killed node loses what it writes from then on. If its acknowledgment counted, a quorum could
+// commit an entry that only one node has.
+func TestKill_DiscardsTheResponsesThatTheNodeStillOwes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{
+			net: pipenet.New(), virtual: true, rewired: make(chan struct{}),
+			nodes: map[string]*node{}, transports: map[raft.ServerAddress]*raftTransport{},
+		}
+		defer c.net.Close()
+		for _, id := range []string{"leader", "follower"} {
+			c.nodes[id] = newNode(c, cluster.Peer{ID: id, RaftAddress: id + ":1", APIAddress: id + ":2"}, nil)
+		}
+		leader, follower := c.newTransport(c.nodes["leader"]), c.newTransport(c.nodes["follower"])
+		go func() {
+			request := <-follower.Consumer()
+			c.unplug(c.nodes["follower"].peer)
+			request.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+		}()
+		request := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}
+		err := leader.AppendEntries("follower", follower.LocalAddr(), request, new(raft.AppendEntriesResponse))
+		if !errors.Is(err, errUnplugged) {
+			t.Errorf("AppendEntries returns %v", err)
+		}
+	})
+}
