@@ -77,20 +77,23 @@ func (p *pool) block(c *blockedCall) {
 	if held > p.size {
 		p.abortStalled(stallTime, p.size)
 	}
-	if held > 2*p.size {
+	if held > p.ceiling() {
 		p.relieve()
 	}
 }
 
-// overfull reports whether the blocked calls hold more than twice their share of the memory.
+// ceiling is the memory of blocked calls above which the pool is overfull: twice their share.
+func (p *pool) ceiling() int64 { return 2 * p.size }
+
+// overfull reports whether the blocked calls hold more than the ceiling.
 func (p *pool) overfull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.held > 2*p.size
+	return p.held > p.ceiling()
 }
 
 // relieve aborts calls that have stalled only briefly, until the pool is no longer overfull.
-func (p *pool) relieve() { p.abortStalled(urgentStallTime, 2*p.size) }
+func (p *pool) relieve() { p.abortStalled(urgentStallTime, p.ceiling()) }
 
 func (p *pool) unblock(c *blockedCall) {
 	p.mu.Lock()
