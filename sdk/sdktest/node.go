@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
@@ -24,7 +25,8 @@ type node struct {
 	peers   []cluster.Peer
 	log     *raftStore // Raft's log and votes; every write is durable
 
-	live atomic.Pointer[cluster.Node] // nil: not running
+	live  atomic.Pointer[cluster.Node] // nil: not running
+	kills atomic.Uint64                // see Cluster.newTransport
 
 	mu   sync.Mutex // guards what follows, and writes to live
 	disk *vfs.MemFS
@@ -59,11 +61,12 @@ func (n *node) start() error {
 
 func (n *node) config(listener *pipenet.Listener) cluster.Config {
 	timeout := n.cluster.timeout
+	log, kills := n.log, n.kills.Load()
 	cfg := cluster.Config{
 		NodeID: n.peer.ID, DataDir: "/data", FS: n.disk, Peers: n.peers,
 		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaseTimeout: timeout / 2,
 		OpenLogs:      n.openLogs,
-		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n), nil },
+		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n, log, kills), nil },
 		APIListener:   listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
@@ -97,12 +100,17 @@ func (n *node) openLogs(string) (cluster.LogStores, error) {
 // current returns the running instance, or nil.
 func (n *node) current() *cluster.Node { return n.live.Load() }
 
-func (n *node) leads() bool {
+// leading returns the node's engine, if the node runs and leads.
+func (n *node) leading() (*engine.Engine, bool) {
 	live := n.current()
 	if live == nil {
-		return false
+		return nil, false
 	}
-	_, ok := live.Leading()
+	return live.Leading()
+}
+
+func (n *node) leads() bool {
+	_, ok := n.leading()
 	return ok
 }
 
@@ -119,12 +127,14 @@ func (n *node) stop() {
 
 // kill simulates a power failure: the node sends nothing more, and loses its unsynced writes.
 func (n *node) kill() {
-	if n.current() == nil {
+	n.mu.Lock()
+	if n.live.Load() == nil {
+		n.mu.Unlock()
 		return
 	}
+	n.kills.Add(1)
 	// The network goes first. Otherwise the node could acknowledge writes that its disk no longer gets.
 	n.cluster.unplug(n.peer)
-	n.mu.Lock()
 	n.disk = n.disk.CrashClone(vfs.CrashCloneCfg{})
 	n.log = copyOf(n.log)
 	n.mu.Unlock()

@@ -275,17 +275,21 @@ func (c *Cluster) campaign(n *node) {
 const rpcTimeout = 200 * time.Millisecond
 
 // newTransport creates a node's Raft transport and connects it to the nodes that it can reach.
-func (c *Cluster) newTransport(n *node) raft.Transport {
+// A node starts Raft in the background. If it has been killed since its start, when n.kills had the
+// value kills, the transport stays unconnected.
+func (c *Cluster) newTransport(n *node, log *raftStore, kills uint64) raft.Transport {
 	address, made := raft.NewInmemTransportWithTimeout(raftAddress(n.peer), rpcTimeout)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	made.Connect(address, made) // for campaign
 	w := &raftTransport{
-		InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}),
+		InmemTransport: made, cluster: c, node: n.peer, log: log, closed: make(chan struct{}),
 		acked: map[raft.ServerID]position{}, quiet: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{},
 	}
-	c.transports[address] = w
-	c.rewire()
+	if n.kills.Load() == kills {
+		c.transports[address] = w
+		c.rewire()
+	}
 	if !c.virtual {
 		return made
 	}

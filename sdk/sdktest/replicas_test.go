@@ -53,19 +53,26 @@ func (n *node) records() map[string]string {
 	return records
 }
 
+// bareCluster returns a cluster whose nodes have not started.
+func bareCluster(t *testing.T, ids ...string) *Cluster {
+	c := &Cluster{
+		net: pipenet.New(), virtual: true, rewired: make(chan struct{}),
+		nodes: map[string]*node{}, transports: map[raft.ServerAddress]*raftTransport{},
+	}
+	t.Cleanup(func() { c.net.Close() })
+	for _, id := range ids {
+		c.nodes[id] = newNode(c, cluster.Peer{ID: id, RaftAddress: id + ":1", APIAddress: id + ":2"}, nil)
+	}
+	return c
+}
+
 // A killed node loses what it writes from then on. If its acknowledgment counted, a quorum could
 // commit an entry that only one node has.
 func TestKill_DiscardsTheResponsesThatTheNodeStillOwes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{
-			net: pipenet.New(), virtual: true, rewired: make(chan struct{}),
-			nodes: map[string]*node{}, transports: map[raft.ServerAddress]*raftTransport{},
-		}
-		defer c.net.Close()
-		for _, id := range []string{"leader", "follower"} {
-			c.nodes[id] = newNode(c, cluster.Peer{ID: id, RaftAddress: id + ":1", APIAddress: id + ":2"}, nil)
-		}
-		leader, follower := c.newTransport(c.nodes["leader"]), c.newTransport(c.nodes["follower"])
+		c := bareCluster(t, "leader", "follower")
+		leader := c.newTransport(c.nodes["leader"], newRaftStore(), 0)
+		follower := c.newTransport(c.nodes["follower"], newRaftStore(), 0)
 		go func() {
 			request := <-follower.Consumer()
 			c.unplug(c.nodes["follower"].peer)
@@ -75,6 +82,26 @@ func TestKill_DiscardsTheResponsesThatTheNodeStillOwes(t *testing.T) {
 		err := leader.AppendEntries("follower", follower.LocalAddr(), request, new(raft.AppendEntriesResponse))
 		if !errors.Is(err, errUnplugged) {
 			t.Errorf("AppendEntries returns %v", err)
+		}
+	})
+}
+
+// A node that is killed just after its start may create its transport afterwards. If that counted as
+// a running node, it would be told to campaign forever, and the others would never get a leader.
+func TestKill_KeepsANodeOffTheNetworkThatStartsRaftLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, 3)
+		n := c.node("node1")
+		startRaft := n.config(nil).RaftTransport
+		c.Kill("node1")
+		if _, err := startRaft(); err != nil {
+			t.Fatal(err)
+		}
+		if c.transport(raftAddress(n.peer)) != nil {
+			t.Error("the killed node is on the network")
+		}
+		if c.Leader() == "" {
+			t.Error("the other nodes have no leader")
 		}
 	})
 }
