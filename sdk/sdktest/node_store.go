@@ -14,7 +14,7 @@ import (
 type raftStore struct {
 	*raft.InmemStore // the log
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards what follows, and appends to the log
 	stable map[string][]byte
 	grown  chan struct{} // closed when the log has grown
 }
@@ -25,9 +25,9 @@ func newRaftStore() *raftStore {
 
 // StoreLogs appends to the log and wakes the goroutines that wait for it to grow.
 func (m *raftStore) StoreLogs(logs []*raft.Log) error {
-	err := m.InmemStore.StoreLogs(logs)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	err := m.InmemStore.StoreLogs(logs)
 	close(m.grown)
 	m.grown = make(chan struct{})
 	return err
@@ -82,6 +82,9 @@ func (m *raftStore) compare(other *raftStore) int {
 
 // copyOf snapshots a store, so that later writes of the dying node are lost.
 func copyOf(from *raftStore) *raftStore {
+	// With an append in between, the copy could mix a replaced entry with the successors of its replacement.
+	from.mu.Lock()
+	defer from.mu.Unlock()
 	to := newRaftStore()
 	first, _ := from.FirstIndex()
 	last, _ := from.LastIndex()
@@ -91,8 +94,6 @@ func copyOf(from *raftStore) *raftStore {
 			_ = to.StoreLog(entry)
 		}
 	}
-	from.mu.Lock()
-	defer from.mu.Unlock()
 	to.stable = maps.Clone(from.stable)
 	return to
 }
