@@ -118,8 +118,8 @@ func freePorts(t *testing.T, count int) []string {
 	return addresses
 }
 
-// After `go node.Run(ctx)`, Close can come first. Run must then leave the closed log alone, since an
-// error of the log ends the process.
+// After `go node.Run(ctx)`, Close can come first. Run must then leave the closed log alone, since
+// an error of the log ends the process.
 func TestNode_RunAfterCloseDoesNothing(t *testing.T) {
 	t.Parallel()
 	node, err := Open(Config{

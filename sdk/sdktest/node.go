@@ -25,8 +25,7 @@ type node struct {
 	peers   []cluster.Peer
 	log     *raftStore // Raft's log and votes; every write is durable
 
-	live  atomic.Pointer[cluster.Node] // nil: not running
-	kills atomic.Uint64                // see Cluster.newTransport
+	live atomic.Pointer[cluster.Node] // nil: not running
 
 	mu   sync.Mutex // guards what follows, and writes to live
 	disk *vfs.MemFS
@@ -61,12 +60,12 @@ func (n *node) start() error {
 
 func (n *node) config(listener *pipenet.Listener) cluster.Config {
 	timeout := n.cluster.timeout
-	log, kills := n.log, n.kills.Load()
+	log := n.log
 	cfg := cluster.Config{
 		NodeID: n.peer.ID, DataDir: "/data", FS: n.disk, Peers: n.peers,
 		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaseTimeout: timeout / 2,
 		OpenLogs:      n.openLogs,
-		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n, log, kills), nil },
+		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n, log), nil },
 		APIListener:   listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
@@ -132,9 +131,10 @@ func (n *node) kill() {
 		n.mu.Unlock()
 		return
 	}
-	n.kills.Add(1)
-	// The network goes first. Otherwise the node could acknowledge writes that its disk no longer gets.
+	// Raft's links go first, because a leader that loses its listener transfers its leadership.
+	// The disk goes last, so that the node cannot acknowledge a write that the disk does not get.
 	n.cluster.unplug(n.peer)
+	n.cluster.net.Kill(n.peer.ID)
 	n.disk = n.disk.CrashClone(vfs.CrashCloneCfg{})
 	n.log = copyOf(n.log)
 	n.mu.Unlock()

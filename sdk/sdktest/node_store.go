@@ -82,7 +82,7 @@ func (m *raftStore) compare(other *raftStore) int {
 
 // copyOf snapshots a store, so that later writes of the dying node are lost.
 func copyOf(from *raftStore) *raftStore {
-	// With an append in between, the copy could mix a replaced entry with the successors of its replacement.
+	// If the node appended meanwhile, the copy could mix replaced entries with new ones.
 	from.mu.Lock()
 	defer from.mu.Unlock()
 	to := newRaftStore()

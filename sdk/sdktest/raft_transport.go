@@ -275,10 +275,12 @@ func (c *Cluster) campaign(n *node) {
 const rpcTimeout = 200 * time.Millisecond
 
 // newTransport creates a node's Raft transport and connects it to the nodes that it can reach.
-// A node starts Raft in the background. If it has been killed since its start, when n.kills had the
-// value kills, the transport stays unconnected.
-func (c *Cluster) newTransport(n *node, log *raftStore, kills uint64) raft.Transport {
+// A node starts Raft in the background, so it may have been killed already. Its log is then no
+// longer the one that it started with, and the transport stays unconnected.
+func (c *Cluster) newTransport(n *node, log *raftStore) raft.Transport {
 	address, made := raft.NewInmemTransportWithTimeout(raftAddress(n.peer), rpcTimeout)
+	n.mu.Lock() // waits for a kill that is under way
+	defer n.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	made.Connect(address, made) // for campaign
@@ -286,7 +288,7 @@ func (c *Cluster) newTransport(n *node, log *raftStore, kills uint64) raft.Trans
 		InmemTransport: made, cluster: c, node: n.peer, log: log, closed: make(chan struct{}),
 		acked: map[raft.ServerID]position{}, quiet: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{},
 	}
-	if n.kills.Load() == kills {
+	if n.log == log {
 		c.transports[address] = w
 		c.rewire()
 	}
@@ -318,10 +320,8 @@ func (c *Cluster) rewire() {
 	}
 }
 
-// unplug removes a node from the network immediately.
+// unplug removes a node from Raft's network immediately.
 func (c *Cluster) unplug(p cluster.Peer) {
-	// Last, because a leader that loses its listener shuts down, and would transfer its leadership.
-	defer c.net.Kill(p.ID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.rewire()

@@ -11,11 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// Differences compares the logs and the stored records of the running nodes. A divergence may depend
-// on timing and not happen again, so its report must be enough to find the cause.
+// Differences compares the logs and the stored records of the running nodes. A divergence may
+// depend on timing and not happen again, so its report must be enough to find the cause.
 func (c *Cluster) Differences() string {
 	var report strings.Builder
 	var first *node
@@ -54,12 +53,11 @@ func (n *node) records() map[string]string {
 }
 
 // bareCluster returns a cluster whose nodes have not started.
-func bareCluster(t *testing.T, ids ...string) *Cluster {
+func bareCluster(ids ...string) *Cluster {
 	c := &Cluster{
-		net: pipenet.New(), virtual: true, rewired: make(chan struct{}),
+		virtual: true, rewired: make(chan struct{}),
 		nodes: map[string]*node{}, transports: map[raft.ServerAddress]*raftTransport{},
 	}
-	t.Cleanup(func() { c.net.Close() })
 	for _, id := range ids {
 		c.nodes[id] = newNode(c, cluster.Peer{ID: id, RaftAddress: id + ":1", APIAddress: id + ":2"}, nil)
 	}
@@ -70,9 +68,9 @@ func bareCluster(t *testing.T, ids ...string) *Cluster {
 // commit an entry that only one node has.
 func TestKill_DiscardsTheResponsesThatTheNodeStillOwes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := bareCluster(t, "leader", "follower")
-		leader := c.newTransport(c.nodes["leader"], newRaftStore(), 0)
-		follower := c.newTransport(c.nodes["follower"], newRaftStore(), 0)
+		c := bareCluster("leader", "follower")
+		leader := c.newTransport(c.nodes["leader"], c.nodes["leader"].log)
+		follower := c.newTransport(c.nodes["follower"], c.nodes["follower"].log)
 		go func() {
 			request := <-follower.Consumer()
 			c.unplug(c.nodes["follower"].peer)
@@ -86,8 +84,8 @@ func TestKill_DiscardsTheResponsesThatTheNodeStillOwes(t *testing.T) {
 	})
 }
 
-// A node that is killed just after its start may create its transport afterwards. If that counted as
-// a running node, it would be told to campaign forever, and the others would never get a leader.
+// A node that is killed just after its start may create its transport afterwards. If that counted
+// as a running node, it would be told to campaign forever, and the others would never get a leader.
 func TestKill_KeepsANodeOffTheNetworkThatStartsRaftLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, 3)
