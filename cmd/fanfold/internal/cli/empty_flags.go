@@ -15,7 +15,9 @@ import (
 var emptyEffects = map[string]string{
 	"backup --files":           "the backup has no job files",
 	"backup --key-file":        "the backup is not encrypted",
+	"backup verify --until":    emptyUntil,
 	"dev --browser-hosts":      "browsers may use any host name",
+	"restore --until":          emptyUntil,
 	"server --browser-hosts":   "browsers may use any host name",
 	"server --config":          "no configuration file is read",
 	"server --oidc-issuer":     "single sign-on is off",
@@ -24,6 +26,8 @@ var emptyEffects = map[string]string{
 	"token create --namespace": "the token is valid in all namespaces",
 	"token create --queue":     "the token is valid for all queues",
 }
+
+const emptyUntil = "a backup file is read without the changes after it, and a directory with all of them"
 
 // warnOfEmptyFlags warns about each flag of cmd that is given but empty, unless that has a meaning.
 func (a *App) warnOfEmptyFlags(cmd *cobra.Command) {
