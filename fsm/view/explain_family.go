@@ -124,7 +124,7 @@ func (x *explainer) compensation() {
 		r.Text = "its compensation FAILED, and its compensation job was deleted: reverse its effects by hand, " +
 			"then run `fanfold job purge " + x.j.ID.String() + "`"
 	case u.State == job.CompensationStuck:
-		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; resume it with `fanfold job retry " + u.By.String() + "`"
+		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; to resume it, start with " + dryRetry(u.By)
 	default:
 		r.Text = "job " + u.By.String() + " is running its compensation"
 		if held, ok := x.v.compensationHeld(u.By); ok {
@@ -142,11 +142,15 @@ func (x *explainer) whyKept() string {
 	case kept == manage.KeptForParent:
 		return "; it is kept while its parent may still collect its result"
 	case len(x.j.Opts.UndoOf) > 0:
-		return "; this compensation is kept until you resume it with `fanfold job retry " + x.j.ID.String() +
-			"`, or purge it, which leaves the effects in place"
+		return "; this compensation is kept until you resume it (start with " + dryRetry(x.j.ID) +
+			") or purge it, which leaves the effects in place"
 	}
 	return "; it is kept while a compensation that covers it is stuck"
 }
+
+// dryRetry is the command that advice names for a retry. The retry itself prints its warnings too
+// late, when it has already repeated an effect.
+func dryRetry(id record.JobID) string { return "`fanfold job retry " + id.String() + " --dry-run`" }
 
 // retriedMember explains an ended job that keeps its key for a job of its family that was retried
 // alone.

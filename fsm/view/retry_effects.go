@@ -53,7 +53,8 @@ func (v View) RetryEffects(id record.JobID, from string) (effects RetryEffects, 
 func (v View) RepairEffects(id record.JobID, repair job.Repair) (effects RetryEffects, err error) {
 	defer record.Catch(&err)
 	w := v.newWalk(id)
-	w.trustsOperator = len(repair.NoEffect) > 0 && len(repair.Input) > 0
+	w.changesInput = len(repair.Input) > 0
+	w.trustsOperator = len(repair.NoEffect) > 0 && w.changesInput
 	if len(repair.NoEffect) > 0 {
 		w.repair = v.tryRepair(id, repair)
 	}
@@ -112,11 +113,13 @@ type effectsWalk struct {
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
+	changesInput   bool
 	repair         *manage.RepairPlan // nil for a plain retry
 
 	repeats, forgets, drops, loops, signals namedList
 	atMostOnce                              namedList // such steps that may have had an effect
 	forked                                  namedList // warnings about jobs that have forks
+	failsAgain                              namedList // warnings about values that are rejected again
 	keyWarnings                             []string
 }
 
@@ -157,7 +160,7 @@ func (w *effectsWalk) effects() RetryEffects {
 	default:
 		e.Warnings = []string{"this retry " + harm}
 	}
-	e.Warnings = slices.Concat(e.Warnings, w.forked.items, w.keyWarnings)
+	e.Warnings = slices.Concat(e.Warnings, w.forked.items, w.keyWarnings, w.failsAgain.items)
 	return e
 }
 
@@ -204,6 +207,7 @@ func (w *effectsWalk) retry(j *job.Job) {
 	w.keyWarnings = append(w.keyWarnings, w.v.keyWarnings(j)...)
 	g := j.Plan.Graph
 	actions := g.Rerun(w.family.History(j))
+	w.rejectsSameValue(j, actions)
 	w.repeatsUncertain(j, func(step string) bool {
 		i, ok := g.Lookup(step)
 		for _, function := range g.FunctionSteps() {

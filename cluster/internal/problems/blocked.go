@@ -156,6 +156,10 @@ func (f *Facts) failedCompensations() (all []found) {
 				humanize.Plural(n, "job"), f.age(d.FinishedMS), message),
 			Advice: "Fix the cause, and then retry the compensation.", Command: f.command("dead", "retry", "--workflow", d.Workflow),
 		}
+		if f.needsReview[d.Workflow] {
+			p.Advice = "Fix the cause. A retry may repeat an effect, so read the warnings of its dry run first."
+			p.Command = f.dryRetry(d.Workflow, p.Job)
+		}
 		if d.Canceled { // it is not in the dead-letter queue, and somebody may have meant to stop it
 			p.Advice = "Retry the compensation job, or purge it if the effects are meant to stay."
 			p.Command = f.command("explain", p.Job)

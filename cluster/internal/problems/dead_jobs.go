@@ -38,16 +38,23 @@ func (f *Facts) deadJobs() (all []found) {
 			p.Advice = "Fix the cause and retry them before their retention ends, or discard them."
 			p.Command = f.command("dead", "retry", "--workflow", name)
 			if f.needsReview[name] {
-				p.Advice = "A retry may repeat effects. Read the warnings of its dry run, then retry or discard them."
-				p.Command = f.command("job", "retry", p.Job, "--dry-run")
-				if f.HasBulk {
-					p.Command = f.command("bulk", "retry", "--workflow", name, "--dry-run")
-				}
+				p.Advice = "A retry may repeat effects or fail again. Read the warnings of its dry run, " +
+					"then retry or discard them."
+				p.Command = f.dryRetry(name, p.Job)
 			}
 		}
 		all = append(all, found{p, name})
 	}
 	return all
+}
+
+// dryRetry returns the command that previews a retry of a workflow's failed jobs, or of only the
+// given one if the cluster has no bulk operations.
+func (f *Facts) dryRetry(workflow, job string) string {
+	if f.HasBulk {
+		return f.command("bulk", "retry", "--workflow", workflow, "--dry-run")
+	}
+	return f.command("job", "retry", job, "--dry-run")
 }
 
 // diedInBurst reports whether some manyFailures consecutive dead jobs of a workflow are over a tenth

@@ -2,6 +2,8 @@ package problems
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -34,6 +36,7 @@ func (f *Facts) Read(v *fsm.View) (err error) {
 		return err
 	}
 	f.reviewRetries(v)
+	f.reviewCompensations(v)
 	err = cmp.Or(f.readAttempts(v), f.readSchedules(v), f.readFailedRuns(v), f.readEndpoints(v))
 	f.readNotices(v)
 	return err
@@ -51,6 +54,31 @@ func (f *Facts) reviewRetries(v *fsm.View) {
 			needs = found || err != nil // a damaged job must not hide the other problems
 		}
 		f.needsReview[w.Newest.Workflow] = needs
+	}
+}
+
+// maxCompensationsReviewed limits the failed compensation jobs that are examined, in all.
+const maxCompensationsReviewed = 100
+
+// reviewCompensations takes no sample, because each compensation job has a graph of its own.
+func (f *Facts) reviewCompensations(v *fsm.View) {
+	byWorkflow := map[string][]fsm.JobID{}
+	for i, d := range f.FailedCompensations {
+		if i < maxCompensationsReviewed {
+			byWorkflow[d.Workflow] = append(byWorkflow[d.Workflow], d.ID)
+		} else {
+			f.needsReview[d.Workflow] = true
+		}
+	}
+	reviewed := 0
+	for _, name := range slices.Sorted(maps.Keys(byWorkflow)) {
+		needs := f.needsReview[name] || reviewed == maxWorkflowsReviewed
+		if !needs {
+			reviewed++
+			found, err := v.RetryNeedsReview(byWorkflow[name], false)
+			needs = found || err != nil
+		}
+		f.needsReview[name] = needs
 	}
 }
 

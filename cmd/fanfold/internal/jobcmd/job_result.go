@@ -181,7 +181,8 @@ func jobError(job *apiv1.JobStatus) error {
 	switch job.GetState() {
 	case "FAILURE":
 		return exit.With(exit.JobFailed,
-			"see `fanfold job show "+job.GetId()+"`; fix the cause, then run `fanfold job retry "+job.GetId()+"`",
+			fmt.Sprintf("see `fanfold job show %s`; fix the cause, then preview a retry with "+
+				"`fanfold job retry %[1]s --dry-run`", job.GetId()),
 			fmt.Errorf("job %s failed: %s", job.GetId(), taskError(job.GetError())))
 	case "CANCELED":
 		reason := job.GetCancelReason()

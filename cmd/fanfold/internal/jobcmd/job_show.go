@@ -191,7 +191,8 @@ func compensationText(u *apiv1.UndoStatus) string {
 	case u.GetId() == "":
 		return u.GetState() + ": " + u.GetReason()
 	case u.GetState() == "STUCK":
-		return fmt.Sprintf("STUCK: %s; resume the compensation with `fanfold job retry %s`", u.GetReason(), u.GetId())
+		return fmt.Sprintf("STUCK: %s; to resume it, start with `fanfold job retry %s --dry-run`",
+			u.GetReason(), u.GetId())
 	case u.GetKeepsEarlierRuns():
 		return u.GetState() + " by job " + u.GetId() + ", except in runs that had continued as new"
 	case u.GetFinallyOnly():
