@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import enum
 import functools
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import datetime, time
 from decimal import Decimal
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any
+
+_NUMBERS = (int, float, Decimal)
+_SCALARS = (str, int, float)
+_SEQUENCES = (list, tuple, collections.deque)
 
 
 def is_model(kind: type) -> bool:
@@ -41,6 +46,42 @@ def same(a: Any, b: Any, private: bool = True) -> bool:
     except (ArithmeticError, AttributeError, TypeError, ValueError):
         equal = False
     return equal or (isinstance(a, Decimal) and a.is_nan() and repr(a) == repr(b))
+
+
+def swaps_bool(a: Any, b: Any) -> bool:
+    """Whether one value has a bool where the other has a number, which `same` accepts."""
+    if type(a) is bool or type(b) is bool:
+        return type(a) is not type(b) and isinstance(a, _NUMBERS) and isinstance(b, _NUMBERS)
+    for x, y in zip(*_sent_parts(a, b), strict=False):
+        alike = x is y or (type(x) is type(y) and type(x) in _SCALARS)  # it saves most calls
+        if not alike and swaps_bool(x, y):
+            return True
+    return False
+
+
+def _sent_parts(a: Any, b: Any) -> tuple[Iterable[Any], Iterable[Any]]:
+    """The parts of two values that are the same, in one order."""
+    kind = a.__class__
+    if kind is b.__class__ and (names := _sent_attributes(kind)):
+        return [getattr(a, n, None) for n in names], [getattr(b, n, None) for n in names]
+    if isinstance(a, _SEQUENCES) and isinstance(b, _SEQUENCES):
+        return a, b
+    if isinstance(a, Mapping) and isinstance(b, Mapping):
+        return chain(a, a.values()), chain(b, b.values())
+    if isinstance(a, (set, frozenset)) and isinstance(b, (set, frozenset)):
+        twins = {member: member for member in b}
+        return a, map(twins.get, a)
+    return (), ()
+
+
+@functools.lru_cache(maxsize=1024)
+def _sent_attributes(kind: Any) -> tuple[str, ...]:
+    if is_model(kind):
+        names = [name for name, field in kind.model_fields.items() if not field.exclude]
+        return "__pydantic_extra__", *names
+    if dataclasses.is_dataclass(kind):
+        return tuple(field.name for field in dataclasses.fields(kind) if field.init)
+    return ()
 
 
 def recreated(a: Any, b: Any) -> bool:

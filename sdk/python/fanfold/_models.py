@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from ._equality import is_model, recreated, same
+from ._equality import is_model, recreated, same, swaps_bool
 from ._losses import note
 from ._numbers import Rounded
 from ._records import misspelled, note_misnamed
@@ -35,8 +35,7 @@ def model(kind: Any) -> Converter:
         if type(value) is not kind:
             raise expected(kind.__name__, value)
         try:
-            text = _dump(value)
-            doc = json.loads(text)
+            doc = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
         except ValueError as e:
             raise Mismatch(str(e)) from None
         if not same(arrives := decode(doc), value):
@@ -48,27 +47,11 @@ def model(kind: Any) -> Converter:
                 )
             else:
                 _note_changes(value, arrives, "")
-        elif _swaps_bool(text, arrives):
+        if swaps_bool(value, arrives):
             note("pydantic swaps a bool and an equal number, as in a union with Literal[1]")
         return doc
 
     return Converter(encode, decode, "record", kind)
-
-
-def _dump(value: Any) -> str:
-    return str(value.model_dump_json(by_alias=True, round_trip=True))
-
-
-def _swaps_bool(sent: str, arrives: Any) -> bool:
-    """Compares the JSON of two equal models, because == takes True for 1.
-
-    The words are also counted within strings, which are alike in both.
-    """
-    try:
-        arrived = _dump(arrives)
-    except ValueError:  # from the model's own serializer, which must not reject a value here
-        return False
-    return any(sent.count(word) != arrived.count(word) for word in ("true", "false"))
 
 
 def _note_changes(value: Any, arrives: Any, path: str) -> None:

@@ -45,6 +45,22 @@ class Votes(pydantic.BaseModel):
     cast: deque[Any | Literal[0, 1]]
 
 
+class Ballot(pydantic.BaseModel):
+    count: int = 0
+    vote: Any | Literal[0, 1] = None
+    valid: bool = True
+    marks: frozenset[int] = frozenset()
+    _seen: int = 0
+
+
+def ballot(**assigned):
+    """Assignment skips the validation that would convert the values."""
+    value = Ballot()
+    for name, field_value in assigned.items():
+        setattr(value, name, field_value)
+    return value
+
+
 class Patch(pydantic.BaseModel):
     name: str | None = None
     email: str | None = None
@@ -203,6 +219,23 @@ def test_a_bool_that_pydantic_reads_as_a_number_is_rejected(tasks, vote):
     with pytest.raises(BadArguments, match="swaps a bool and an equal number"):
         tasks.receiver(Votes).delay(Votes.model_construct(cast=deque([vote])))
     assert list(tasks.client.jobs()) == []
+
+
+@pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")
+@pytest.mark.filterwarnings("ignore:.*private attribute:fanfold.ValueWarning")
+@pytest.mark.parametrize(
+    "assigned",
+    [
+        {"vote": True, "valid": 1},
+        {"vote": True, "_seen": 5},
+        {"count": True},
+        {"marks": frozenset([True, 7])},
+    ],
+    ids=["opposite swaps", "beside a private attribute", "in an int field", "in a set"],
+)
+def test_every_swap_of_a_bool_is_rejected(tasks, assigned):
+    with pytest.raises(BadArguments, match="swaps a bool and an equal number"):
+        tasks.receiver(Ballot).delay(ballot(**assigned))
 
 
 def test_a_number_beside_a_text_that_reads_like_a_bool_is_accepted(tasks):
