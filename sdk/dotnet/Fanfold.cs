@@ -709,6 +709,7 @@ internal sealed class Worker(
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan QuietRetries = TimeSpan.FromSeconds(15); // a failover is shorter
     private static readonly Lock PoolSize = new();
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
@@ -717,7 +718,7 @@ internal sealed class Worker(
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
-    private long leaseUntil, stoppingSince = long.MaxValue;
+    private long leaseUntil, nextReportWarning, stoppingSince = long.MaxValue;
     private (string Code, long Time)? loggedFailure;
 
     private static long Now => Environment.TickCount64;
@@ -900,32 +901,49 @@ internal sealed class Worker(
     private async Task ReportAsync(string of, Running running)
     {
         var report = await running.Report.Task;
-        while (await PostAsync(of, report) is { } error)
+        while (await PostAsync(of, running.Task, report) is { } error)
         {
             // With these statuses, a proxy may object to the size or content of this one report.
             if (error is not FanfoldException { FromProxy: true, Status: not (400 or 403 or 406 or 413) })
             {
                 var failure = Unreported(running.Task, error, permanent: report is Success);
-                if (await PostAsync(of, failure) is not FanfoldException) break;
+                if (await PostAsync(of, running.Task, failure) is not FanfoldException) break;
             }
+            WarnOfUnsentReport(running.Task, error);
             await Task.Delay(500);
         }
         held.TryRemove(running.Task.Lease, out _);
     }
 
     // Returns the error with which the report was rejected, unless its session has ended.
-    private async Task<Exception?> PostAsync(string of, object report)
+    private async Task<Exception?> PostAsync(string of, Assignment task, object report)
     {
-        try
+        var request = new { session = of, options.Namespace, reports = new[] { report } };
+        while (true)
         {
-            var request = new { session = of, options.Namespace, reports = new[] { report } };
-            await nodes.SendAsync("/v1/worker/report", request, TimeSpan.MaxValue, ended.Token);
-            return null;
+            try
+            {
+                await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
+                return null;
+            }
+            catch (FanfoldException e) when (e.Transient && !ended.IsCancellationRequested)
+            {
+                WarnOfUnsentReport(task, e);
+            }
+            catch (Exception e)
+            {
+                return ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e;
+            }
         }
-        catch (Exception e)
-        {
-            return ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e;
-        }
+    }
+
+    // Without this warning, the job would seem to hang in its handler.
+    private void WarnOfUnsentReport(Assignment task, Exception why)
+    {
+        var due = Volatile.Read(ref nextReportWarning);
+        if (Now < due || Interlocked.CompareExchange(ref nextReportWarning, Now + LogIntervalMs, due) != due) return;
+        logger.LogWarning(
+            "The outcome of job {Job} is not reported yet; the worker keeps trying: {Reason}", task.Job, why.Message);
     }
 
     private static object Unreported(Assignment task, Exception why, bool permanent)

@@ -108,6 +108,7 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
         Check.Equal([9000, 1], runs);
+        Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
     }
 
     public static async Task ZeroOptionsWarn(App app)

@@ -91,6 +91,7 @@ class WorkerTest < FanfoldTest
       end
     end
     assert_equal [0, 1, 2], runs
+    assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
   def test_the_error_of_a_background_thread_is_raised_by_run_and_not_in_the_main_thread
