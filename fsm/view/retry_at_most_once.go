@@ -22,7 +22,7 @@ func (w *effectsWalk) restartsAtMostOnce(j *job.Job, i uint32) {
 	step := &j.Steps[i]
 	mayHaveActed := step.Fence != (record.Fence{}) && !step.OnlyRejected()
 	if s.Finally { // after a failure, the compensation job has run it
-		past := w.family.History(j)[i]
+		past := w.historyAtRetry(j)[i]
 		mayHaveActed = mayHaveActed || past.Succeeded || past.Compensated
 	}
 	if !s.Single() { // no mark says how its items have ended

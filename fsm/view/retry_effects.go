@@ -67,10 +67,13 @@ func (v View) RetryNeedsReview(ids []record.JobID, more bool) (needs bool, err e
 	defer record.Catch(&err)
 	left := effectsBudget
 	for _, id := range ids {
-		w := v.walkRetry(id, nil)
+		w := v.newWalk(id)
+		w.anticipates = job.AwaitsCompensation(v.Disk, id)
+		w.start(nil)
 		left -= effectsBudget - w.left
 		othersMayDiffer := more && w.varies
-		if len(w.effects().Warnings) > 0 || othersMayDiffer || left < 0 {
+		childrenMayChange := w.anticipates && w.hasChildren
+		if len(w.effects().Warnings) > 0 || othersMayDiffer || childrenMayChange || left < 0 {
 			return true, nil
 		}
 	}
@@ -111,6 +114,9 @@ type effectsWalk struct {
 	left    int  // of effectsBudget
 	partial bool // the budget has not sufficed
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
+	// anticipates is set to judge the job as if its compensation had finished. That does not extend
+	// to child jobs, so hasChildren says whether the walk has met one.
+	anticipates, hasChildren bool
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
 	changesInput   bool
@@ -206,7 +212,7 @@ func (w *effectsWalk) retry(j *job.Job) {
 	w.noteForks(j)
 	w.keyWarnings = append(w.keyWarnings, w.v.keyWarnings(j)...)
 	g := j.Plan.Graph
-	actions := g.Rerun(w.family.History(j))
+	actions := g.Rerun(w.historyAtRetry(j))
 	w.rejectsSameValue(j, actions)
 	w.repeatsUncertain(j, func(step string) bool {
 		i, ok := g.Lookup(step)
@@ -224,6 +230,8 @@ func (w *effectsWalk) retry(j *job.Job) {
 		case s.Function():
 			w.varies = true
 			w.function(j, i, action)
+		case s.Kind == dag.StepCompensate:
+			w.stuckChildren(j, i)
 		case s.Child():
 			w.varies = true
 			w.children(j, i, action)
@@ -385,6 +393,7 @@ func onlyTasks(g *dag.Graph) bool {
 
 // child loads the child of a step, item or call. It returns nil if that is gone or over budget.
 func (w *effectsWalk) child(at record.TaskRef, id record.JobID) *job.Job {
+	w.hasChildren = true
 	w.left -= effectsJobCost
 	if w.left < 0 {
 		w.partial = true

@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -10,57 +11,147 @@ import (
 )
 
 // rejectsSameValue notes a job that has failed on a condition or start time which the cluster could
-// not evaluate, if the retry keeps everything that it reads. A deploy cannot fix such a job.
+// not evaluate, if the retry keeps that value. A deploy cannot fix such a job.
 func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
-	if w.changesInput || j.State != record.JobFailure || !j.Failed {
+	if j.State != record.JobFailure || !j.Failed || (w.changesInput && j.ID != w.asked) {
 		return
 	}
-	g := j.Plan.Graph
-	step := &g.Steps[j.FailedAt.Step]
-	if len(step.When) == 0 && step.Until == nil {
+	step := &j.Plan.Graph.Steps[j.FailedAt.Step]
+	value := w.v.rejectedValue(j)
+	rejecter := j
+	if value == nil && step.Child() && actions[j.FailedAt.Step] == dag.RerunReset {
+		value = &step.Input
+		rejecter = w.rejecterOfInput(j)
+	}
+	if value == nil || rejecter == nil {
 		return
 	}
-	sources, ok := evaluatedSteps(step, w.v.taskError(g, j.FailedAt))
-	if !ok || slices.ContainsFunc(sources, func(i dag.StepID) bool { return actions[i].Runs() }) {
+	from := originsOf(j, value)
+	changes := from.input && w.changesInput
+	value.EachStep(func(i dag.StepID) { changes = changes || actions[i].Runs() })
+	if changes {
 		return
 	}
-	warning := fmt.Sprintf("this retry fails again at step %s%s, because it keeps the value that the step "+
-		"could not evaluate", step.Name, w.of(j))
-	w.failsAgain.add(maxEffectsNamed, warning+replacementAdvice(j, step, sources))
+	warning := fmt.Sprintf("this retry keeps the value that %s%s could not evaluate, so it fails there again",
+		w.v.evaluator(rejecter), w.of(rejecter))
+	w.failsAgain.add(maxEffectsNamed, warning+from.advice(j, step))
 }
 
-// evaluatedSteps returns the steps whose results a step reads in the evaluation that has failed with
-// the given error, which may be nil. ok is false for any other error.
-func evaluatedSteps(step *dag.Step, failure *TaskError) (sources []dag.StepID, ok bool) {
-	add := func(i dag.StepID) { sources = append(sources, i) }
+// rejecterOfInput returns the descendant that has failed j because it could not evaluate a part of
+// the input that j passes down, or nil. A new job in its place fails likewise.
+func (w *effectsWalk) rejecterOfInput(j *job.Job) *job.Job {
+	for {
+		link := w.v.Disk.Get(record.KeyChild(j.FailedAt))
+		if link == nil {
+			return nil
+		}
+		j = w.child(j.FailedAt, record.JobID(link)) // its budget ends the loop
+		if j == nil || j.State != record.JobFailure || !j.Failed {
+			return nil
+		}
+		if value := w.v.rejectedValue(j); value != nil {
+			if readsResults(value) {
+				return nil
+			}
+			return j
+		}
+		if step := &j.Plan.Graph.Steps[j.FailedAt.Step]; !step.Child() || readsResults(&step.Input) {
+			return nil
+		}
+	}
+}
+
+func readsResults(e *dag.Expr) (yes bool) {
+	e.EachStep(func(dag.StepID) { yes = true })
+	return yes
+}
+
+// rejectedValue returns the condition's value or the start time whose evaluation has failed a job,
+// or nil if the job has failed for another reason.
+func (v View) rejectedValue(j *job.Job) *dag.Expr {
+	g := j.Plan.Graph
+	if !g.Chooses() && g.Again == nil && g.Steps[j.FailedAt.Step].Until == nil {
+		return nil // without a read
+	}
+	step := &g.Steps[j.FailedAt.Step]
+	failure := v.taskError(g, j.FailedAt)
+	var conditions []dag.Condition
 	switch {
 	case failure == nil:
-		return nil, false
-	case failure.Err.GetType() == "fanfold.BadCondition" && len(step.When) > 0:
-		for i := range step.When {
-			step.When[i].Of.EachStep(add)
-		}
-	case failure.Err.GetType() == "fanfold.BadDate" && step.Until != nil:
-		step.Until.EachStep(add)
-	default:
-		return nil, false
+	case failure.Err.GetType() == "fanfold.BadDate":
+		return step.Until
+	case failure.Err.GetType() == "fanfold.BadCondition":
+		conditions = step.When
+	case failure.Err.GetType() == badAgain && g.Again != nil:
+		conditions = g.Again.When
 	}
-	slices.Sort(sources)
-	return slices.Compact(sources), true
+	// A step in nested branches has several conditions. The stored text, which never changes, names
+	// the value, and that saves reading a large result again.
+	for i := range conditions {
+		name := conditions[i].Of.String()
+		message := failure.Err.GetMessage()
+		if strings.Contains(message, ": the value of "+name+": ") || strings.Contains(message, ": "+name+" is ") {
+			return &conditions[i].Of
+		}
+	}
+	return nil
 }
 
-// replacementAdvice returns the end of a sentence about how to replace the value, or "".
-func replacementAdvice(j *job.Job, step *dag.Step, sources []dag.StepID) string {
-	if len(sources) == 0 {
+const badAgain = "fanfold.BadAgain"
+
+// evaluator names what has failed a job that has a rejectedValue.
+func (v View) evaluator(j *job.Job) string {
+	failure := v.taskError(j.Plan.Graph, j.FailedAt)
+	if failure.Err.GetType() == badAgain {
+		return "the continue-as-new"
+	}
+	return "step " + failure.Step
+}
+
+// origins says what a user would have to replace in order to change a value.
+type origins struct {
+	input   bool
+	results []string // by step name
+}
+
+func originsOf(j *job.Job, value *dag.Expr) (from origins) {
+	var visit func(source *dag.Expr, path []string)
+	visit = func(source *dag.Expr, path []string) {
+		switch {
+		case source.Op == dag.OpStep && j.Steps[source.StepID()].State != record.TaskSkipped:
+			from.results = append(from.results, source.Step)
+		case source.Op == dag.OpInput && j.Opts.GetForkTakes() && len(path) > 1 && path[0] == dag.ForkSteps:
+			from.results = append(from.results, path[1]) // a fork has the reused results in its input
+		case source.Op == dag.OpInput:
+			from.input = true
+		case source.Of != nil:
+			source.Of.Sources(nil, visit)
+		}
+		for i := range source.Fields {
+			source.Fields[i].Of.Sources(nil, visit)
+		}
+	}
+	value.Sources(nil, visit)
+	slices.Sort(from.results)
+	from.results = slices.Compact(from.results)
+	return from
+}
+
+// advice returns the end of a sentence about how to replace the value that a failed step of j reads.
+// It returns "" if no single command does that.
+func (from origins) advice(j *job.Job, step *dag.Step) string {
+	_, isChild := j.PlaceInParent()
+	switch {
+	case from.input && len(from.results) == 0:
 		return fmt.Sprintf(": to correct the input, start with `fanfold job retry %s --input JSON --dry-run`", j.ID)
-	}
-	if _, isChild := j.PlaceInParent(); isChild { // its parent would not get the result of a fork
+	case from.input || len(from.results) != 1:
 		return ""
-	}
-	source := "STEP"
-	if len(sources) == 1 {
-		source = j.Plan.Graph.Step(sources[0]).Name
+	case isChild: // its parent would not get the result of a fork
+		return ""
+	case j.Plan.Graph.Again != nil: // such a job cannot be forked from a step
+		return fmt.Sprintf(": to get a new result, fix the task of step %s and repeat this run, starting with "+
+			"`fanfold job fork %s --replace --dry-run`", from.results[0], j.ID)
 	}
 	return fmt.Sprintf(": to correct the result, start with "+
-		"`fanfold job fork %s --from %s --result %s=JSON --replace --dry-run`", j.ID, step.Name, source)
+		"`fanfold job fork %s --from %s --result %s=JSON --replace --dry-run`", j.ID, step.Name, from.results[0])
 }

@@ -12,77 +12,166 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/durable"
 )
 
 func (w *world) retryWarnings(id string) string {
-	return fmt.Sprint(ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id}).Warnings)
+	plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: id})
+	return fmt.Sprint(plan.Warnings)
+}
+
+// compensated returns a task whose compensation returns err.
+func (w *world) compensated(name string, err error, opts ...sdk.TaskOption) *sdk.Task[string, string] {
+	undo := func(context.Context, sdk.Undo[string, string]) (int, error) { return 0, err }
+	return sdk.WithUndo(w.task(name), sdk.NewTask("undo-"+name, undo, opts...)).With(sdk.UndoUncertain())
+}
+
+func declinedAfter(done sdk.Ref[string]) sdk.Ref[int] {
+	return sdk.Then(sdk.Const(done, 0), decline, sdk.After(done))
 }
 
 func TestAdvice_PreviewsTheRetryOfAnAtMostOnceCompensation(t *testing.T) {
 	inWorld(t, func(w *world) {
-		refund := sdk.NewTask("refund", func(context.Context, sdk.Undo[string, string]) (int, error) {
-			return 0, errors.New("the response was lost")
-		}, sdk.AtMostOnce())
-		order := sdk.NewWorkflow("order", func(in sdk.Ref[string]) sdk.Ref[int] {
-			paid := sdk.Then(in, sdk.WithUndo(w.task("charge"), refund).With(sdk.UndoUncertain()))
-			return sdk.Then(sdk.Const(in, 0), decline, sdk.After(paid))
+		charge := w.compensated("charge", errors.New("the response was lost"), sdk.AtMostOnce())
+		flat := sdk.NewWorkflow("flat", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return declinedAfter(sdk.Then(in, charge))
 		})
-		w.serve(order)
-		job := submit(w, order, "")
-		wantFailure(w, job)
-		w.wantMention("the problems", w.problems(), "NOT_COMPENSATED: fanfold bulk retry --workflow order.undo --dry-run")
-		e, err := w.Client().Explain(w.ctx, job.ID())
-		w.must(err)
-		w.wantMention("the explanation", e, " --dry-run`")
+		calling := durable.Define("calling", func(ctx context.Context, in string) (int, error) {
+			_, _ = durable.Call(ctx, charge, in)
+			return 0, errDeclined
+		})
+		w.serve(flat, calling)
+		jobs := map[string]*sdk.Job[int]{"flat": submit(w, flat, ""), "calling": submit(w, calling, "")}
+		for name, job := range jobs {
+			wantFailure(w, job)
+			w.wantMention("the problems", w.problems(),
+				"NOT_COMPENSATED: fanfold bulk retry --workflow "+name+".undo --dry-run")
+			e, err := w.Client().Explain(w.ctx, job.ID())
+			w.must(err)
+			compensation := e.Chain[0].Id
+			w.wantMention("the explanation", e.Reasons, "`fanfold job retry "+compensation+" --dry-run`")
+			w.wantMention("the dry run", w.retryWarnings(compensation), "restarts at-most-once tasks")
+			w.wantMention("the refusal", w.Client().Retry(w.ctx, job.ID()), compensation, "--dry-run")
+		}
 	})
 }
 
-func TestAdvice_SaysWhenARetryWouldRejectTheSameValue(t *testing.T) {
-	type verdict struct {
-		Fraud bool
-		Due   time.Time
-	}
-	declared := sdk.Declare[string, verdict]("check")
+// The list of problems advises both retries at once, and the second runs after the compensation.
+func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
 	inWorld(t, func(w *world) {
-		check := sdk.NewTask("check", func(context.Context, string) (json.RawMessage, error) {
-			return json.RawMessage(`{"IsFraud": true, "Due": "soon"}`), nil
+		charge := w.compensated("charge", sdk.Permanent(errDeclined))
+		mail := w.task("mail")
+		order := sdk.NewWorkflow("order", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return declinedAfter(sdk.Then(sdk.Then(in, charge), mail))
 		})
-		hold := w.task("hold")
-		decide := func(v sdk.Ref[verdict]) sdk.Ref[*string] {
-			return sdk.When(sdk.Pick(v, func(v *verdict) *bool { return &v.Fraud }), sdk.Const(v, ""), hold)
-		}
-		plain := sdk.NewWorkflow("plain", func(in sdk.Ref[string]) sdk.Ref[*string] {
-			return decide(sdk.Then(in, declared))
-		}, sdk.StrictConditions())
-		dated := sdk.NewWorkflow("dated", func(in sdk.Ref[string]) sdk.Ref[string] {
-			due := sdk.Pick(sdk.Then(in, declared), func(v *verdict) *time.Time { return &v.Due })
-			return sdk.Then(in, w.task("remind"), sdk.DelayUntil(due))
-		})
-		release := sdk.NewTask("release", func(context.Context, sdk.Undo[string, string]) (int, error) { return 0, nil })
-		reserve := sdk.WithUndo(w.task("reserve"), release).With(sdk.UndoUncertain())
-		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[string]) sdk.Ref[*string] {
-			return decide(sdk.Then(sdk.Then(in, reserve), declared))
-		}, sdk.StrictConditions())
-		w.serve(check, plain, dated, saga)
+		w.serve(order)
+		wantFailure(w, submit(w, order, ""))
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
+			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
+	})
+}
 
+type screening struct {
+	Fraud bool
+	Due   time.Time
+}
+
+var (
+	declaredCheck = sdk.Declare[string, screening]("check")
+	renamedCheck  = sdk.NewTask("check", func(context.Context, string) (json.RawMessage, error) {
+		return json.RawMessage(`{"IsFraud": true, "Due": "soon"}`), nil
+	})
+)
+
+func isFraud(v sdk.Ref[screening]) sdk.Ref[bool] {
+	return sdk.Pick(v, func(v *screening) *bool { return &v.Fraud })
+}
+
+func dueAt(v sdk.Ref[screening]) sdk.StepOnly {
+	return sdk.DelayUntil(sdk.Pick(v, func(v *screening) *time.Time { return &v.Due }))
+}
+
+func TestAdvice_SaysWhenARetryWouldRejectTheSameResult(t *testing.T) {
+	inWorld(t, func(w *world) {
+		hold := w.task("hold")
+		reserve := w.compensated("reserve", nil)
+		define := func(name string, build func(sdk.Ref[string]) sdk.Ref[*string]) *sdk.Workflow[string, *string] {
+			return sdk.NewWorkflow(name, build, sdk.StrictConditions())
+		}
+		plain := define("plain", func(in sdk.Ref[string]) sdk.Ref[*string] {
+			return sdk.When(isFraud(sdk.Then(in, declaredCheck)), in, hold)
+		})
+		rechecked := define("rechecked", func(in sdk.Ref[string]) sdk.Ref[*string] {
+			return sdk.When(isFraud(sdk.Then(sdk.Then(in, reserve), declaredCheck)), in, hold)
+		})
+		mailed := define("mailed", func(in sdk.Ref[string]) sdk.Ref[*string] {
+			sent := sdk.Then(sdk.Then(in, reserve), w.task("mail"))
+			return sdk.When(isFraud(sdk.Then(in, declaredCheck)), sent, hold)
+		})
+		loop := sdk.NewWorkflow("loop", func(in sdk.Ref[string]) sdk.Ref[string] {
+			sdk.Again(in, isFraud(sdk.Then(in, declaredCheck)), in)
+			return in
+		}, sdk.StrictConditions())
+		w.serve(renamedCheck, plain, rechecked, mailed, loop)
+
+		wantFailure(w, submit(w, mailed, ""), "lacks the field")
 		job := submit(w, plain, "")
 		wantFailure(w, job, "lacks the field")
-		fork := "`fanfold job fork " + job.ID() + " --from hold --result check=JSON --replace --dry-run`"
-		w.wantMention("the dry run", w.retryWarnings(job.ID()), "fails again at step hold", fork)
+		const correction = " --from hold --result check=JSON --replace --dry-run`"
+		w.wantMention("the dry run", w.retryWarnings(job.ID()), "step hold could not", job.ID()+correction)
 		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow plain --dry-run")
 		done := ask(w, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: job.ID()})
-		w.wantMention("the retry", done.Note, "fails again at step hold")
+		w.wantMention("the retry", done.Note, "fails there again")
 		wantFailure(w, job, "lacks the field")
 
-		reminder := submit(w, dated, "")
-		wantFailure(w, reminder, "start time")
-		w.wantMention("the dry run", w.retryWarnings(reminder.ID()), "fails again at step remind")
+		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
+			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
+		})
+		w.wantMention("the bulk dry run", bulk.LastWarning, "repeats, under new idempotency keys, step mail", job.ID())
+
+		fork := ask(w, apiv1connect.FanfoldClient.ForkJob, &apiv1.ForkJobRequest{Id: job.ID(), From: "hold"})
+		time.Sleep(time.Second)
+		w.wantMention("the dry run of the fork", w.retryWarnings(fork.Id), fork.Id+correction)
+
+		looping := submit(w, loop, "")
+		wantFailure(w, looping, "lacks the field")
+		w.wantMention("the dry run of the loop", w.retryWarnings(looping.ID()), looping.ID()+" --replace --dry-run`")
 
 		// The check follows a compensated step, so a retry gets a new result from it.
-		compensated := submit(w, saga, "")
-		wantFailure(w, compensated, "lacks the field")
-		if got := w.retryWarnings(compensated.ID()); strings.Contains(got, "fails again") {
+		saga := submit(w, rechecked, "")
+		wantFailure(w, saga, "lacks the field")
+		if got := w.retryWarnings(saga.ID()); strings.Contains(got, "fails there again") {
 			w.Errorf("the dry run of the saga warns: %s", got)
+		}
+	})
+}
+
+// Each retry of these sagas would charge and refund once more.
+func TestAdvice_SaysWhenARetryWouldRejectTheSameInput(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.compensated("charge", nil)
+		remind := w.task("remind")
+		approve := sdk.NewTask("approve", func(context.Context, string) (bool, error) { return true, nil })
+		paid := func(in sdk.Ref[screening]) sdk.Ref[string] { return sdk.Then(sdk.Const(in, ""), charge) }
+		dated := sdk.NewWorkflow("dated", func(in sdk.Ref[screening]) sdk.Ref[string] {
+			return sdk.Then(sdk.Const(in, ""), remind, dueAt(in))
+		})
+		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[screening]) sdk.Ref[string] {
+			return sdk.ThenJob(in, dated, sdk.After(paid(in)))
+		})
+		inner := sdk.NewWorkflow("inner", func(in sdk.Ref[screening]) sdk.Ref[string] {
+			return sdk.If(isFraud(in), sdk.Const(in, ""), remind, w.task("ship"))
+		})
+		nested := sdk.NewWorkflow("nested", func(in sdk.Ref[screening]) sdk.Ref[*string] {
+			return sdk.When(sdk.Then(paid(in), approve), in, inner)
+		})
+		w.serve(parent, nested)
+		for name, graph := range map[string][]byte{"parent": parent.Graph(), "nested": nested.Graph()} {
+			input := []byte(`{"Fraud": "yes", "Due": "soon"}`)
+			id, _, err := w.Client().SubmitRaw(w.ctx, sdk.RawJob{Graph: graph, Input: input})
+			w.must(err)
+			wantFailure(w, parent.Attach(w.Client(), id))
+			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON --dry-run`")
 		}
 	})
 }

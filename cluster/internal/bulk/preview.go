@@ -3,6 +3,7 @@ package bulk
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -16,14 +17,24 @@ const maxNamedJobs = 1000
 // maxWarnedNamed limits the other jobs that a warning names.
 const maxWarnedNamed = 10
 
+// onlyFailsAgain starts the warnings of a retry that does no harm. They must not hide one that does.
+const onlyFailsAgain = "this retry keeps the value that "
+
+// warnedJobs is what a page remembers of its jobs that have a warning.
+type warnedJobs struct {
+	first       []string
+	shown, text string // the job whose warning the response has, and that warning
+	harmful     bool
+}
+
 // page collects one response of a preview.
 type page struct {
 	*Selection
 	res       *apiv1.PreviewBulkResponse
 	counts    map[string]*apiv1.BulkCount
 	effects   *effects
-	warned    *[]string // the first jobs with a warning
-	keepsKeys bool      // the cluster has fsm.VersionCancelKeys
+	warned    *warnedJobs
+	keepsKeys bool // the cluster has fsm.VersionCancelKeys
 }
 
 // Preview answers one page of a dry run.
@@ -42,7 +53,7 @@ func Preview(
 	s.countsSkipped = !q.GetOperation().GetFilter().GetWaiting() && !s.query.ReadsInputs()
 	p := page{
 		Selection: s, res: &apiv1.PreviewBulkResponse{Cutoff: s.cutoffMS}, counts: map[string]*apiv1.BulkCount{},
-		keepsKeys: m.Version() >= fsm.VersionCancelKeys, warned: new([]string),
+		keepsKeys: m.Version() >= fsm.VersionCancelKeys, warned: &warnedJobs{},
 	}
 	if p.effects, err = newEffects(s, q.GetCounted()); err != nil {
 		return nil, err
@@ -142,19 +153,26 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 }
 
 // warn counts a job with a warning. The warnings of retries differ in weight, as for a fork that has
-// failed and one that has paid, so the last one also names earlier jobs of the page.
+// failed and one that has paid, so the one that is shown also names other jobs of the page.
 func (p page) warn(id, warning string) {
 	p.res.Warned++
-	p.res.LastWarning = "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
+	w := p.warned
+	if harmless := strings.HasPrefix(warning, onlyFailsAgain); !harmless || !w.harmful {
+		w.shown = id
+		w.text = "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
+		w.harmful = !harmless
+	}
+	p.res.LastWarning = w.text
 	if p.Action != fsmpb.Bulk_RETRY {
 		return
 	}
-	if len(*p.warned) > 0 {
-		p.res.LastWarning += ". `fanfold job retry ID --dry-run` shows the warnings of others, such as " +
-			strings.Join(*p.warned, ", ")
+	if len(w.first) <= maxWarnedNamed {
+		w.first = append(w.first, id)
 	}
-	if len(*p.warned) < maxWarnedNamed {
-		*p.warned = append(*p.warned, id)
+	others := slices.DeleteFunc(slices.Clone(w.first), func(other string) bool { return other == w.shown })
+	if len(others) > 0 {
+		p.res.LastWarning += ". `fanfold job retry ID --dry-run` shows the warnings of others, such as " +
+			strings.Join(others[:min(len(others), maxWarnedNamed)], ", ")
 	}
 }
 

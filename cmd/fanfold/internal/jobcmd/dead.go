@@ -161,6 +161,6 @@ func noteMessages(a *cli.App, groups []*apiv1.DeadGroup) {
 		}
 	}
 	if mixed {
-		fmt.Fprintln(a.Err, "\nto retry the jobs with one message: fanfold bulk retry --error 'MESSAGE'")
+		fmt.Fprintln(a.Err, "\nto retry the jobs with one message: fanfold bulk retry --error 'MESSAGE' --dry-run")
 	}
 }

@@ -178,6 +178,9 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
 			preview := &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork}
 			if dryRun {
+				if original := failedJob(cmd.Context(), client, preview); original.GetPartOf() != "" {
+					fmt.Fprintln(a.Err, "warning:", parentWarning(original.GetPartOf()))
+				}
 				return previewRerun(cmd.Context(), a, client, preview)
 			}
 			warnings := forkWarnings(cmd.Context(), client, preview, request.Replace)
@@ -219,19 +222,31 @@ each step as KEEP, SKIP or RUN.`
 func forkWarnings(ctx context.Context, client *apiclient.Client, q *apiv1.PreviewRerunRequest, replaces bool) []string {
 	plan, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PreviewRerun, q)
 	warnings := plan.GetWarnings()
-	original, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
-		&apiv1.GetJobRequest{Id: q.Id, Namespace: q.Namespace})
-	job := original.GetJob()
-	if job.GetState() != "FAILURE" {
+	job := failedJob(ctx, client, q)
+	if job == nil {
 		return warnings
 	}
 	if parent := job.GetPartOf(); parent != "" {
-		warnings = append(warnings, fmt.Sprintf("the parent job %s does not get the result of a fork. To pass it "+
-			"on, run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`", parent))
+		warnings = append(warnings, parentWarning(parent))
 	}
 	if !replaces && job.GetReplacedBy() == "" {
 		warnings = append(warnings, fmt.Sprintf("job %s stays in the dead-letter queue, and a retry would do its "+
 			"work again: remove it with `fanfold job purge %[1]s`, or next time fork with --replace", q.Id))
 	}
 	return warnings
+}
+
+// failedJob returns the original of a fork, or nil if it has not failed or cannot be read.
+func failedJob(ctx context.Context, client *apiclient.Client, q *apiv1.PreviewRerunRequest) *apiv1.JobStatus {
+	original, _ := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
+		&apiv1.GetJobRequest{Id: q.Id, Namespace: q.Namespace})
+	if original.GetJob().GetState() != "FAILURE" {
+		return nil
+	}
+	return original.GetJob()
+}
+
+func parentWarning(parent string) string {
+	return fmt.Sprintf("the parent job %s does not get the result of a fork. To pass it "+
+		"on, run `fanfold job fork %[1]s --replace --from NEXT --result STEP=VALUE`", parent)
 }
