@@ -169,6 +169,9 @@ func (c *Client) callContext(ctx context.Context, p callOptions) (context.Contex
 	if _, has := ctx.Deadline(); has {
 		return ctx, cancel
 	}
+	if p == downloadCall { // see untilStalled
+		return ctx, func() { stopWatching(); cancel() }
+	}
 	ctx, stop := context.WithTimeout(ctx, defaultTimeout)
 	return ctx, func() { stop(); stopWatching(); cancel() }
 }

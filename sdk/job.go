@@ -231,6 +231,8 @@ func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
 	download := wire.Download{To: w}
+	ctx, progress, stop := untilStalled(ctx)
+	defer stop()
 	var failed error // ends the call without a retry
 	err := c.retry(ctx, downloadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -242,13 +244,19 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 		defer stream.Close()
 		download.Restart()
 		for stream.Receive() {
+			before := download.Written
 			if _, err := download.Write(stream.Msg().Data); err != nil {
 				failed = err
 				return nil
 			}
+			if download.Written > before {
+				progress()
+			}
 		}
 		if what.Partial && download.Written > 0 { // cannot resume: results may have been inserted since
-			failed = stream.Err()
+			if failed = stream.Err(); failed != nil && context.Cause(ctx) == context.DeadlineExceeded {
+				failed = context.DeadlineExceeded // the stream reports a stall as a cancellation
+			}
 			return nil
 		}
 		return stream.Err()

@@ -36,6 +36,26 @@ func TestReadResult_GoesOnWhereItBroke(t *testing.T) {
 	})
 }
 
+func TestReadResult_TimesOutOnlyWithoutProgress(t *testing.T) {
+	for pause, want := range map[time.Duration]string{20 * time.Second: "0123456789", 40 * time.Second: "0"} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+				if i != 0 {
+					time.Sleep(pause)
+				}
+				return nil, nil
+			}})
+			var b bytes.Buffer
+			err := dial(t, n, "a:1").ReadResult(t.Context(), "x", &b)
+			if b.String() != want || errors.Is(err, context.DeadlineExceeded) != (len(want) < 10) {
+				t.Errorf("with pauses of %v: got %q, %v", pause, b.String(), err)
+			}
+			time.Sleep(10 * pause) // until the node's handler has ended
+		})
+	}
+}
+
 func TestAwait_SharedStreamIsAskedAgainAfterItBreaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

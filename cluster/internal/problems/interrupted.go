@@ -39,6 +39,8 @@ func (f *Facts) interruptedTasks() (all []found) {
 				p.Worker, humanize.Millis(f.Lost[i].GraceMS))
 			p.Advice += " The grace period (stop_grace_period, terminationGracePeriodSeconds or TimeoutStopSec) " +
 				"must exceed that timeout."
+		} else { // the state does not say why a worker gave the task back
+			p.Advice += " If no worker has shut down, look in their logs for a failed transfer."
 		}
 		all = append(all, found{p, r.Task})
 	}
