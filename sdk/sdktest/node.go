@@ -68,7 +68,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n, log), nil },
 		APIListener:   listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
-			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
+			return n.dial(ctx, address, log)
 		},
 		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && !linked.SkipInvariantChecks,
 		Exit: func(int) {}, // Run returns the reason
@@ -85,6 +85,22 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		cfg.Calm = n.cluster.net.Calm
 	}
 	return cfg
+}
+
+// dial connects the instance that has started with log. A killed one still runs while it shuts down,
+// and must not forward the calls that it has received.
+func (n *node) dial(ctx context.Context, address string, log *raftStore) (net.Conn, error) {
+	conn, err := n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock() // only now, because a later kill closes the connection
+	defer n.mu.Unlock()
+	if n.log != log {
+		conn.Close()
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errUnplugged}
+	}
+	return conn, nil
 }
 
 func (n *node) openLogs(string) (cluster.LogStores, error) {

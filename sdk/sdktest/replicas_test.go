@@ -103,3 +103,14 @@ func TestKill_KeepsANodeOffTheNetworkThatStartsRaftLate(t *testing.T) {
 		}
 	})
 }
+
+func TestKill_KeepsANodeFromForwardingCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, 3)
+		dial := c.node("node1").config(nil).DialAPI
+		c.Kill("node1")
+		if _, err := dial(t.Context(), c.node("node2").peer.APIAddress); !errors.Is(err, errUnplugged) {
+			t.Errorf("the dial of the killed node returns %v", err)
+		}
+	})
+}
