@@ -49,7 +49,7 @@ def same(a: Any, b: Any, private: bool = True) -> bool:
 
 
 def swaps_bool(a: Any, b: Any) -> bool:
-    """Whether one value has a bool where the other has a number, which `same` accepts."""
+    """Whether one value has a bool where the other has a number. `same` must accept the two."""
     if type(a) is bool or type(b) is bool:
         return type(a) is not type(b) and isinstance(a, _NUMBERS) and isinstance(b, _NUMBERS)
     for x, y in zip(*_sent_parts(a, b), strict=False):
@@ -63,7 +63,7 @@ def _sent_parts(a: Any, b: Any) -> tuple[Iterable[Any], Iterable[Any]]:
     """The parts of two values that are the same, in one order."""
     kind = a.__class__
     if kind is b.__class__ and (names := _sent_attributes(kind)):
-        return [getattr(a, n, None) for n in names], [getattr(b, n, None) for n in names]
+        return [_attribute(a, n) for n in names], [_attribute(b, n) for n in names]
     if isinstance(a, _SEQUENCES) and isinstance(b, _SEQUENCES):
         return a, b
     if isinstance(a, Mapping) and isinstance(b, Mapping):
@@ -74,13 +74,19 @@ def _sent_parts(a: Any, b: Any) -> tuple[Iterable[Any], Iterable[Any]]:
     return (), ()
 
 
+def _attribute(value: Any, name: str) -> Any:
+    """Prefers the stored value, because pydantic warns when a deprecated field is read."""
+    stored = getattr(value, "__dict__", {})
+    return stored[name] if name in stored else getattr(value, name, None)
+
+
 @functools.lru_cache(maxsize=1024)
 def _sent_attributes(kind: Any) -> tuple[str, ...]:
     if is_model(kind):
         names = [name for name, field in kind.model_fields.items() if not field.exclude]
         return "__pydantic_extra__", *names
     if dataclasses.is_dataclass(kind):
-        return tuple(field.name for field in dataclasses.fields(kind) if field.init)
+        return tuple(field.name for field in dataclasses.fields(kind) if not is_scratch(field))
     return ()
 
 

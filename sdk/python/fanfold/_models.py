@@ -47,6 +47,7 @@ def model(kind: Any) -> Converter:
                 )
             else:
                 _note_changes(value, arrives, "")
+                return doc
         if swaps_bool(value, arrives):
             note("pydantic swaps a bool and an equal number, as in a union with Literal[1]")
         return doc

@@ -238,6 +238,21 @@ def test_every_swap_of_a_bool_is_rejected(tasks, assigned):
         tasks.receiver(Ballot).delay(ballot(**assigned))
 
 
+@pytest.mark.filterwarnings("always::fanfold.ValueWarning")
+def test_a_changed_order_is_not_taken_for_a_swapped_bool(tasks, recwarn):
+    class Sorted(pydantic.BaseModel):
+        members: dict[str, Any]
+
+        @pydantic.field_serializer("members")
+        def in_order(self, members):
+            return dict(sorted(members.items()))
+
+    tasks.receiver(Sorted).delay(Sorted(members={"ok": True, "n": 5}))
+    messages = [str(warning.message) for warning in recwarn]
+    assert any("changes in JSON" in message for message in messages)
+    assert not any("swaps a bool" in message for message in messages)
+
+
 def test_a_number_beside_a_text_that_reads_like_a_bool_is_accepted(tasks):
     votes = Votes(cast=deque([1, 0, "true"]))
     assert repr(tasks.finish(tasks.receiver(Votes).delay(votes))) == repr(votes)
