@@ -707,6 +707,8 @@ internal sealed class Worker(
     private const string HeartbeatPath = "/v1/worker/heartbeat";
     private const int DefaultLeaseMs = 15_000;
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
+    private const int Probes = 2; // empty requests that must pass between rejections, before the content is blamed
+    private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan QuietRetries = TimeSpan.FromSeconds(15); // a failover is shorter
@@ -901,14 +903,23 @@ internal sealed class Worker(
     private async Task ReportAsync(string of, Running running)
     {
         var report = await running.Report.Task;
-        while (await PostAsync(of, running.Task, report) is { } error)
+        var probes = 0;
+        while (await PostAsync(of, running.Task, [report]) is { } error)
         {
-            // With these statuses, a proxy may object to the size or content of this one report.
-            if (error is not FanfoldException { FromProxy: true, Status: not (400 or 403 or 406 or 413) })
+            // With these statuses, a proxy may object to the content of this report, or may reject all for a moment.
+            var suspect = error is FanfoldException { Status: 400 or 403 or 406 };
+            if (error is not FanfoldException { FromProxy: true, Status: not 413 } || (suspect && probes >= Probes))
             {
                 var failure = Unreported(running.Task, error, permanent: report is Success);
-                if (await PostAsync(of, running.Task, failure) is not FanfoldException) break;
+                if (await PostAsync(of, running.Task, [failure]) is not FanfoldException)
+                {
+                    logger.LogWarning(
+                        "The attempt of job {Job} counts as failed, because its report was rejected: {Reason}",
+                        running.Task.Job, error.Message);
+                    break;
+                }
             }
+            probes = suspect && await PostAsync(of, running.Task, []) is null ? probes + 1 : 0;
             WarnOfUnsentReport(running.Task, error);
             await Task.Delay(500);
         }
@@ -916,15 +927,16 @@ internal sealed class Worker(
     }
 
     // Returns the error with which the report was rejected, unless its session has ended.
-    private async Task<Exception?> PostAsync(string of, Assignment task, object report)
+    private async Task<Exception?> PostAsync(string of, Assignment task, object[] reports)
     {
-        var request = new { session = of, options.Namespace, reports = new[] { report } };
+        var request = new { session = of, options.Namespace, reports };
         while (true)
         {
             try
             {
-                await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
-                return null;
+                var response = await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
+                var fromNode = response.ValueKind == JsonValueKind.Object && response.TryGetProperty("rejected", out _);
+                return fromNode ? null : new FanfoldException("HTTP", "the response is not from a node");
             }
             catch (FanfoldException e) when (e.Transient && !ended.IsCancellationRequested)
             {
@@ -1015,6 +1027,11 @@ internal sealed class Worker(
         }
         var deadline = Now + LeaveTimeout.TotalMilliseconds;
         while (held.Values.Any(one => !one.KeepsLease) && Now < deadline) await Task.Delay(20);
+        var unreported = held.Values.Where(one => one.Report.Task.IsCompleted).Select(one => one.Task.Job).ToList();
+        if (unreported.Count == 0) return;
+        logger.LogWarning(
+            "The worker stops with {Count} unreported jobs, which may run again or fail as interrupted: {Jobs}",
+            unreported.Count, string.Join(", ", unreported.Take(MaxNamedJobs)));
     }
 
     // Keeps the remaining leases until their handlers or the process end. It does not poll, because

@@ -76,29 +76,14 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
-        // A 403 could be about a report's content, so the worker tries a short one after it.
-        Queue<int> outage = new([403, 403, 404, 502]);
-        using var node = new HttpClient(new SocketsHttpHandler { UseProxy = false });
-        node.BaseAddress = new("http://" + app.Options.Address);
-        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
-        builder.Logging.ClearProviders();
-        await using var proxy = builder.Build();
-        proxy.Map("{**path}", async (HttpRequest request, string path) =>
+        // A 403 could be about a report's content, so an empty request follows it.
+        Queue<int?> outage = new([403, null, 403, 403, 404, 200, 502]);
+        await using var proxy = await StartProxy(app, report =>
         {
-            const string Json = "application/json";
-            var body = await new StreamReader(request.Body).ReadToEndAsync();
-            if (body.Length > 9000) return Results.Text("[]", Json, null, 413);
-            if (path.EndsWith("report") && runs.Count == 2 && outage.TryDequeue(out var status))
-            {
-                return Results.Text("""{"code": "NO_ROUTE"}""", Json, null, status);
-            }
-            using var response = request.Method == "GET"
-                ? await node.GetAsync(path + request.QueryString)
-                : await node.PostAsync(path, new StringContent(body, null, Json));
-            return Results.Text(await response.Content.ReadAsStringAsync(), Json, null, (int)response.StatusCode);
+            if (report.Length > 9000) return 413;
+            if (report.Contains("xxxxx")) return 403;
+            return runs.Count == 2 && outage.TryDequeue(out var status) ? status : null;
         });
-        await proxy.StartAsync();
-        app.Options.Address = proxy.Urls.Single();
         var type = app.Handle(new JobType<int>("text", Attempts: 2), length =>
         {
             runs.Add(length);
@@ -107,8 +92,49 @@ internal static class WorkerTests
         await app.StartAsync();
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
-        Check.Equal([9000, 1], runs);
-        Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 5)));
+        Check.Equal([9000, 1, 5], runs);
+        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 2);
+        Check.Equal(true, app.Logged.Any(line => line.Contains("is not reported yet")));
+    }
+
+    public static async Task AShutdownNamesTheJobsThatItCouldNotReport(App app)
+    {
+        app.Options.Drain = TimeSpan.FromMilliseconds(100);
+        await using var proxy = await StartProxy(app, _ => 404);
+        var type = app.Handle(new JobType<int>("echo"), n => n);
+        await app.StartAsync();
+        var id = await app.Jobs.EnqueueAsync(type, 0);
+        await Check.Eventually(() => app.Logged.Any(line => line.Contains("is not reported yet")));
+        app.Lifetime.StopApplication();
+        await Check.Eventually(() => app.Logged.Any(line => line.Contains("1 unreported jobs") && line.Contains(id)));
+    }
+
+    // The proxy answers a report with the status that reject returns for its body.
+    private static async Task<WebApplication> StartProxy(App app, Func<string, int?> reject)
+    {
+        var node = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        node.BaseAddress = new("http://" + app.Options.Address);
+        var builder = WebApplication.CreateSlimBuilder(["--urls", "http://127.0.0.1:0"]);
+        builder.Logging.ClearProviders();
+        var proxy = builder.Build();
+        proxy.Lifetime.ApplicationStopped.Register(node.Dispose);
+        proxy.Map("{**path}", async (HttpRequest request, string path) =>
+        {
+            const string Json = "application/json";
+            var body = await new StreamReader(request.Body).ReadToEndAsync();
+            if (path.EndsWith("report") && reject(body) is { } status)
+            {
+                return Results.Text(status == 413 ? "[]" : """{"code": "NO_ROUTE"}""", Json, null, status);
+            }
+            using var response = request.Method == "GET"
+                ? await node.GetAsync(path + request.QueryString)
+                : await node.PostAsync(path, new StringContent(body, null, Json));
+            return Results.Text(await response.Content.ReadAsStringAsync(), Json, null, (int)response.StatusCode);
+        });
+        await proxy.StartAsync();
+        app.Options.Address = proxy.Urls.Single();
+        return proxy;
     }
 
     public static async Task ZeroOptionsWarn(App app)

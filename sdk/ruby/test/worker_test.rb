@@ -74,11 +74,12 @@ class WorkerTest < FanfoldTest
   def test_a_result_that_cannot_be_serialized_or_delivered_does_not_repeat_the_work
     use_own_namespace
     runs = []
-    results = [Float::NAN, "x" * 9000, "late"]
+    results = [Float::NAN, "x" * 9000, "late", "blocked"]
     polls = [404, 502]
-    reports = [403, 403, 404, 502] # a 403 could be about the content, so a short report follows it
+    reports = [403, nil, 403, 403, 404, 200, 502] # a 403 could be about the content, so an empty request follows it
     reject = lambda do |body|
       next 413 if body.size > 9000
+      next 403 if body.include?("blocked")
       next polls.shift if body.include?("waitMs")
 
       reports.shift if runs.last == 2 && body.include?("reports")
@@ -88,10 +89,25 @@ class WorkerTest < FanfoldTest
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
         assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
         assert_equal "late", client.result(client.submit("t", 2))
+        assert_match "the report was rejected", exhaust(client.submit("t", 3)).message
       end
     end
-    assert_equal [0, 1, 2], runs
+    assert_equal [0, 1, 2, 3], runs
+    assert_equal 2, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
+  end
+
+  def test_a_shutdown_names_the_jobs_that_it_could_not_report
+    use_own_namespace
+    id = client.submit("t")
+    behind_proxy(->(body) { 404 if body.include?("reports") }) do |via|
+      worker = via.worker({ "t" => ->(*) { 1 } }, lease: 5, drain: 0.1)
+      thread = Thread.new { worker.run }
+      eventually { @log.string.include?("not reported yet") }
+      worker.stop
+      thread.join
+    end
+    assert_match(/stops with 1 unreported jobs.*#{id}/, @log.string)
   end
 
   def test_the_error_of_a_background_thread_is_raised_by_run_and_not_in_the_main_thread

@@ -51,6 +51,7 @@ module Fanfold
       @helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
       release_unfinished
+      @reporter.warn_of_unanswered
       kept = held.any? { |attempt| keeps_lease?(attempt) }
       @session.tell(kept ? :stopped : :close)
       lingering = background { linger } if kept
