@@ -61,6 +61,7 @@
 //	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot
 //	internal/reqlimit     limits on a request's cost before its handler runs
 //	internal/restorable   the time until which the continuous backup has everything
+//	internal/retrywarning which warning a bulk dry run shows
 //	internal/rivals       finding other clusters at the addresses of a node's peers
 //	internal/rotation     the order of the key ranges that state checks compare
 //	internal/tokenprobe   asking another node whether its cluster has tokens

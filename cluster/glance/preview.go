@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/cluster/internal/retrywarning"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -98,7 +99,9 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 	p.Rejected += page.GetRejected()
 	p.Rejection = cmp.Or(page.GetLastRejection(), p.Rejection)
 	p.Warned += page.GetWarned()
-	p.Warning = cmp.Or(page.GetLastWarning(), p.Warning)
+	if retrywarning.Replaces(page.GetLastWarning(), p.Warning) {
+		p.Warning = page.GetLastWarning()
+	}
 	p.KeyHolders = append(p.KeyHolders, page.GetEffects().GetKeyHolders()...)
 	p.Estimate = p.Estimate || page.GetEffects().GetEstimate()
 	p.Cutoff = page.GetCutoff()

@@ -10,6 +10,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// The types of the errors with which the cluster rejects a value.
+const (
+	badCondition = "fanfold.BadCondition"
+	badDate      = "fanfold.BadDate"
+	badAgain     = "fanfold.BadAgain"
+)
+
 // rejectsSameValue notes a job that has failed on a condition or start time which the cluster could
 // not evaluate, if the retry keeps that value. A deploy cannot fix such a job.
 func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
@@ -19,9 +26,15 @@ func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
 	step := &j.Plan.Graph.Steps[j.FailedAt.Step]
 	value := w.v.rejectedValue(j)
 	rejecter := j
-	if value == nil && step.Child() && actions[j.FailedAt.Step] == dag.RerunReset {
+	switch action := actions[j.FailedAt.Step]; {
+	case value != nil || !step.Child():
+	case action == dag.RerunReset:
 		value = &step.Input
 		rejecter = w.rejecterOfInput(j)
+	case action == dag.RerunResume:
+		if c := w.rejectingChild(j); c != nil { // the walk may take one child of a map for all
+			w.resume(c)
+		}
 	}
 	if value == nil || rejecter == nil {
 		return
@@ -41,12 +54,8 @@ func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
 // the input that j passes down, or nil. A new job in its place fails likewise.
 func (w *effectsWalk) rejecterOfInput(j *job.Job) *job.Job {
 	for {
-		link := w.v.Disk.Get(record.KeyChild(j.FailedAt))
-		if link == nil {
-			return nil
-		}
-		j = w.child(j.FailedAt, record.JobID(link)) // its budget ends the loop
-		if j == nil || j.State != record.JobFailure || !j.Failed {
+		j = w.rejectingChild(j)                                     // the walk's budget ends the loop
+		if j == nil || job.ReadRunInfo(w.v.Disk, j.ID).Number > 0 { // a later run has an input of its own
 			return nil
 		}
 		if value := w.v.rejectedValue(j); value != nil {
@@ -59,6 +68,33 @@ func (w *effectsWalk) rejecterOfInput(j *job.Job) *job.Job {
 			return nil
 		}
 	}
+}
+
+// maxChildrenSearched limits the search for the child that has failed a map.
+const maxChildrenSearched = 10_000
+
+// rejectingChild returns the child that has failed j, if a value that could not be evaluated is the
+// root cause. Otherwise it returns nil.
+func (w *effectsWalk) rejectingChild(j *job.Job) (c *job.Job) {
+	failure := w.v.taskError(j.Plan.Graph, j.FailedAt)
+	if failure == nil || !slices.Contains([]string{badCondition, badDate, badAgain}, failure.Err.GetCause()) {
+		return nil
+	}
+	left := maxChildrenSearched
+	prefix := record.KeyChild(j.Ref(j.FailedAt.Step))
+	w.v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(key, link []byte) bool {
+		left--
+		_, state, _ := w.v.Disk.JobHead(record.JobID(link))
+		if tolerated := len(link) > len(j.ID); tolerated || state != record.JobFailure {
+			return left > 0
+		}
+		c = w.child(record.ParseChild(key), record.JobID(link))
+		return false
+	})
+	if c == nil || !c.Failed {
+		return nil
+	}
+	return c
 }
 
 func readsResults(e *dag.Expr) (yes bool) {
@@ -78,9 +114,9 @@ func (v View) rejectedValue(j *job.Job) *dag.Expr {
 	var conditions []dag.Condition
 	switch {
 	case failure == nil:
-	case failure.Err.GetType() == "fanfold.BadDate":
+	case failure.Err.GetType() == badDate:
 		return step.Until
-	case failure.Err.GetType() == "fanfold.BadCondition":
+	case failure.Err.GetType() == badCondition:
 		conditions = step.When
 	case failure.Err.GetType() == badAgain && g.Again != nil:
 		conditions = g.Again.When
@@ -96,8 +132,6 @@ func (v View) rejectedValue(j *job.Job) *dag.Expr {
 	}
 	return nil
 }
-
-const badAgain = "fanfold.BadAgain"
 
 // evaluator names what has failed a job that has a rejectedValue.
 func (v View) evaluator(j *job.Job) string {
@@ -142,6 +176,8 @@ func originsOf(j *job.Job, value *dag.Expr) (from origins) {
 func (from origins) advice(j *job.Job, step *dag.Step) string {
 	_, isChild := j.PlaceInParent()
 	switch {
+	case from.input && j.Plan.Graph.Again != nil: // a repair is rejected if only the loop reads the input
+		return ""
 	case from.input && len(from.results) == 0:
 		return fmt.Sprintf(": to correct the input, start with `fanfold job retry %s --input JSON --dry-run`", j.ID)
 	case from.input || len(from.results) != 1:

@@ -68,6 +68,12 @@ func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
 		wantFailure(w, submit(w, order, ""))
 		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
 			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
+		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
+			Operation: &apiv1.BulkOperation{Action: "RETRY", Filter: &apiv1.ListJobsRequest{Workflow: "order"}},
+		})
+		if bulk.Rejected != 1 || len(bulk.Workflows) != 0 {
+			w.Errorf("the bulk dry run is %v", bulk)
+		}
 	})
 }
 
@@ -172,6 +178,47 @@ func TestAdvice_SaysWhenARetryWouldRejectTheSameInput(t *testing.T) {
 			w.must(err)
 			wantFailure(w, parent.Attach(w.Client(), id))
 			w.wantMention("the dry run of "+name, w.retryWarnings(id), id+" --input JSON --dry-run`")
+		}
+	})
+}
+
+func TestAdvice_FindsTheChildOfAMapThatWouldFailAgain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.compensated("charge", nil)
+		dated := sdk.NewWorkflow("dated", func(in sdk.Ref[screening]) sdk.Ref[string] {
+			return sdk.Then(sdk.Const(in, ""), w.task("remind"), dueAt(in))
+		})
+		plain := sdk.NewWorkflow("plain", func(in sdk.Ref[[]screening]) sdk.Ref[[]string] {
+			return sdk.EachJob(in, dated)
+		})
+		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[[]screening]) sdk.Ref[[]string] {
+			return sdk.EachJob(in, dated, sdk.After(sdk.Then(sdk.Const(in, ""), charge)))
+		})
+		w.serve(plain, saga)
+		for _, workflow := range []*sdk.Workflow[[]screening, []string]{plain, saga} {
+			job := submit(w, workflow, []screening{{}, {Due: time.Now().AddDate(20, 0, 0)}})
+			wantFailure(w, job)
+			w.wantMention("the dry run of "+workflow.Name(), w.retryWarnings(job.ID()), "fails there again")
+		}
+	})
+}
+
+// The input of a loop's later run is not the one that its parent passes to a new job.
+func TestAdvice_DoesNotBlameAParentForTheInputOfALaterRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		loop := sdk.NewWorkflow("loop", func(in sdk.Ref[screening]) sdk.Ref[screening] {
+			next := sdk.Then(sdk.Const(in, ""), declaredCheck, dueAt(in))
+			sdk.Again(in, sdk.Const(in, true), next)
+			return next
+		})
+		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[screening]) sdk.Ref[screening] {
+			return sdk.ThenJob(in, loop, sdk.After(sdk.Then(sdk.Const(in, ""), w.compensated("charge", nil))))
+		})
+		w.serve(renamedCheck, saga)
+		job := submit(w, saga, screening{})
+		wantFailure(w, job, "soon")
+		if got := w.retryWarnings(job.ID()); strings.Contains(got, "fails there again") {
+			w.Errorf("the dry run warns: %s", got)
 		}
 	})
 }

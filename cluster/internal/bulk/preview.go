@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/internal/retrywarning"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -17,14 +18,10 @@ const maxNamedJobs = 1000
 // maxWarnedNamed limits the other jobs that a warning names.
 const maxWarnedNamed = 10
 
-// onlyFailsAgain starts the warnings of a retry that does no harm. They must not hide one that does.
-const onlyFailsAgain = "this retry keeps the value that "
-
 // warnedJobs is what a page remembers of its jobs that have a warning.
 type warnedJobs struct {
 	first       []string
 	shown, text string // the job whose warning the response has, and that warning
-	harmful     bool
 }
 
 // page collects one response of a preview.
@@ -132,6 +129,11 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 		p.res.Rejected++
 		p.res.LastRejection = selected.Rejection
 		return true
+	case p.Action == fsmpb.Bulk_RETRY && hasStuckCompensation(c):
+		p.res.Rejected++
+		p.res.LastRejection = fmt.Sprintf("the compensation of job %s is stuck: resume it, and then repeat this "+
+			"dry run, whose warnings depend on it", c.ID)
+		return true
 	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
 		p.res.Rejected++
 		p.res.LastRejection = fmt.Sprintf("job %s is a child of job %s, which may still compensate it",
@@ -152,15 +154,21 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	return true
 }
 
+// hasStuckCompensation reports whether a job's compensation job has failed or was canceled.
+func hasStuckCompensation(c fsm.Candidate) bool {
+	by, ok := c.CompensationJob()
+	return ok && by.State().Ended() && !c.Compensated()
+}
+
 // warn counts a job with a warning. The warnings of retries differ in weight, as for a fork that has
 // failed and one that has paid, so the one that is shown also names other jobs of the page.
 func (p page) warn(id, warning string) {
 	p.res.Warned++
 	w := p.warned
-	if harmless := strings.HasPrefix(warning, onlyFailsAgain); !harmless || !w.harmful {
+	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
+	if retrywarning.Replaces(text, w.text) {
 		w.shown = id
-		w.text = "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
-		w.harmful = !harmless
+		w.text = text
 	}
 	p.res.LastWarning = w.text
 	if p.Action != fsmpb.Bulk_RETRY {
