@@ -234,6 +234,7 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 	ctx, progress, stop := untilStalled(ctx)
 	defer stop()
 	var failed error // ends the call without a retry
+	resumedAt := -1
 	err := c.retry(ctx, downloadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel() // ends the stream on an early return
@@ -243,13 +244,15 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 		}
 		defer stream.Close()
 		download.Restart()
+		// Repeated bytes count as progress, unless the stream keeps breaking at the same place.
+		hasAdvanced := download.Written > resumedAt
+		resumedAt = download.Written
 		for stream.Receive() {
-			before := download.Written
 			if _, err := download.Write(stream.Msg().Data); err != nil {
 				failed = err
 				return nil
 			}
-			if download.Written > before {
+			if hasAdvanced || download.Written > resumedAt {
 				progress()
 			}
 		}

@@ -56,6 +56,29 @@ func TestReadResult_TimesOutOnlyWithoutProgress(t *testing.T) {
 	}
 }
 
+// The bytes that a new stream repeats count as progress, but only if the stream before it got further.
+func TestReadResult_HasTimeToRepeatWhatItHadBeforeABreak(t *testing.T) {
+	for breaks, want := range map[int]string{1: "0123456789", 1000: "01234567"} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+				time.Sleep(10 * time.Second)
+				if i == 8 && breaks > 0 {
+					breaks--
+					return nil, notLeader("a:1")
+				}
+				return nil, nil
+			}})
+			var b bytes.Buffer
+			err := dial(t, n, "a:1").ReadResult(t.Context(), "x", &b)
+			if b.String() != want || (err == nil) != (len(want) == 10) {
+				t.Errorf("got %q, %v, want %q", b.String(), err, want)
+			}
+			time.Sleep(time.Minute) // until the node's handler has ended
+		})
+	}
+}
+
 func TestAwait_SharedStreamIsAskedAgainAfterItBreaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

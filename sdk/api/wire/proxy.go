@@ -71,10 +71,15 @@ type watchedBody struct {
 	onSilence func() // nil: the node sends no keep-alive messages
 }
 
+// maxWatchedRead limits one read, because that of a chunked body waits until its buffer is full. A
+// large message on a slow link would otherwise count as silence.
+const maxWatchedRead = 32 << 10
+
 func (b *watchedBody) Read(p []byte) (int, error) {
 	if b.onSilence != nil {
 		stop := timeout.AfterFunc(streamSilence, b.onSilence)
 		defer stop()
+		p = p[:min(len(p), maxWatchedRead)]
 	}
 	n, err := b.ReadCloser.Read(p)
 	return n, b.reason(err)
