@@ -63,7 +63,7 @@ def _sent_parts(a: Any, b: Any) -> tuple[Iterable[Any], Iterable[Any]]:
     """The parts of two values that are the same, in one order."""
     kind = a.__class__
     if kind is b.__class__ and (names := _sent_attributes(kind)):
-        return [_attribute(a, n) for n in names], [_attribute(b, n) for n in names]
+        return [attribute(a, n) for n in names], [attribute(b, n) for n in names]
     if isinstance(a, _SEQUENCES) and isinstance(b, _SEQUENCES):
         return a, b
     if isinstance(a, Mapping) and isinstance(b, Mapping):
@@ -74,7 +74,7 @@ def _sent_parts(a: Any, b: Any) -> tuple[Iterable[Any], Iterable[Any]]:
     return (), ()
 
 
-def _attribute(value: Any, name: str) -> Any:
+def attribute(value: Any, name: str) -> Any:
     """Prefers the stored value, because pydantic warns when a deprecated field is read."""
     stored = getattr(value, "__dict__", {})
     return stored[name] if name in stored else getattr(value, name, None)

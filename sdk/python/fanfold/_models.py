@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from ._equality import is_model, recreated, same, swaps_bool
+from ._equality import attribute, is_model, recreated, same, swaps_bool
 from ._losses import note
 from ._numbers import Rounded
 from ._records import misspelled, note_misnamed
@@ -109,7 +109,7 @@ def _pairs(value: Any, doc: Any) -> Iterator[tuple[Any, Any]]:
             if is_model(kind):
                 yield value, doc
             names = _member_names(value, doc).items()
-            parts = [(getattr(value, name, None), doc.get(member)) for name, member in names]
+            parts = [(attribute(value, name), doc.get(member)) for name, member in names]
         elif isinstance(value, dict) and value.keys() == doc.keys():
             parts = [(value[key], doc[key]) for key in doc]
         elif isinstance(value, dict) and len(value) == len(doc):  # keys that are not strings

@@ -253,6 +253,15 @@ def test_a_changed_order_is_not_taken_for_a_swapped_bool(tasks, recwarn):
     assert not any("swaps a bool" in message for message in messages)
 
 
+@pytest.mark.filterwarnings("error::DeprecationWarning")
+def test_a_deprecated_field_is_sent_without_a_warning(tasks):
+    class Account(pydantic.BaseModel):
+        fax: list[str] = pydantic.Field([], deprecated=True)
+
+    tasks.receiver(Account).delay(Account())
+    assert len(list(tasks.client.jobs())) == 1
+
+
 def test_a_number_beside_a_text_that_reads_like_a_bool_is_accepted(tasks):
     votes = Votes(cast=deque([1, 0, "true"]))
     assert repr(tasks.finish(tasks.receiver(Votes).delay(votes))) == repr(votes)
