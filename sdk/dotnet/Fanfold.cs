@@ -707,7 +707,9 @@ internal sealed class Worker(
     private const string HeartbeatPath = "/v1/worker/heartbeat";
     private const int DefaultLeaseMs = 15_000;
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
-    private const int Probes = 2; // empty requests that must pass between rejections, before the content is blamed
+    // After an empty request has passed, a report is sent this often before its content is blamed. No
+    // other request comes between, in case the proxy takes turns among its backends.
+    private const int Confirmations = 8;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -903,12 +905,13 @@ internal sealed class Worker(
     private async Task ReportAsync(string of, Running running)
     {
         var report = await running.Report.Task;
-        var probes = 0;
+        var confirmed = 0;
         while (await PostAsync(of, running.Task, [report]) is { } error)
         {
             // With these statuses, a proxy may object to the content of this report, or may reject all for a moment.
             var suspect = error is FanfoldException { Status: 400 or 403 or 406 };
-            if (error is not FanfoldException { FromProxy: true, Status: not 413 } || (suspect && probes >= Probes))
+            var blamed = suspect && confirmed == Confirmations;
+            if (blamed || error is not FanfoldException { FromProxy: true, Status: not 413 })
             {
                 var failure = Unreported(running.Task, error, permanent: report is Success);
                 if (await PostAsync(of, running.Task, [failure]) is not FanfoldException)
@@ -918,10 +921,12 @@ internal sealed class Worker(
                         running.Task.Job, error.Message);
                     break;
                 }
+                suspect = false;
             }
-            probes = suspect && await PostAsync(of, running.Task, []) is null ? probes + 1 : 0;
+            var othersPass = suspect && (confirmed > 0 || await PostAsync(of, running.Task, []) is null);
+            confirmed = othersPass ? confirmed + 1 : 0;
             WarnOfUnsentReport(running.Task, error);
-            await Task.Delay(500);
+            await Task.Delay(othersPass ? 100 : 500);
         }
         held.TryRemove(running.Task.Lease, out _);
     }

@@ -76,8 +76,8 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
-        // A 403 could be about a report's content, so an empty request follows it.
-        Queue<int?> outage = new([403, null, 403, 403, 404, 200, 502]);
+        // An empty request follows the first 403 of a series. In the end, every second request passes.
+        Queue<int?> outage = new([403, 403, 404, 200, 502, 403, null, 403, null, 403, null, 403, null]);
         await using var proxy = await StartProxy(app, report =>
         {
             if (report.Length > 9000) return 413;

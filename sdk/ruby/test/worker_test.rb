@@ -76,7 +76,7 @@ class WorkerTest < FanfoldTest
     runs = []
     results = [Float::NAN, "x" * 9000, "late", "blocked"]
     polls = [404, 502]
-    reports = [403, nil, 403, 403, 404, 200, 502] # a 403 could be about the content, so an empty request follows it
+    reports = [403, 403, 404, 200, 502, 502, *([403, nil] * 9)] # an empty request follows the first 403 of a series
     reject = lambda do |body|
       next 413 if body.size > 9000
       next 403 if body.include?("blocked")

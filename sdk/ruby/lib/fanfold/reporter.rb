@@ -5,8 +5,10 @@ module Fanfold
   class Reporter
     BATCH_BYTES = 256 << 10
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
-    CONTENT_STATUSES = [400, 403, 406].freeze
-    PROBES = 2 # empty requests that must pass between the rejections, before the content is blamed
+    CONTENT_STATUSES = [200, 400, 403, 406].freeze
+    # After an empty request has passed, a report is sent this often before its content is blamed. No other
+    # request comes between, in case the proxy takes turns among its backends.
+    CONFIRMATIONS = 8
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
@@ -50,16 +52,21 @@ module Fanfold
 
     # A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
     def deliver(session, batch)
-      probes = 0
+      confirmed = 0
       while (error = post(session, batch))
         suspect = CONTENT_STATUSES.include?(error.status)
-        if !Connection.from_proxy?(error) || error.status == 413 || (suspect && probes >= PROBES)
+        if !Connection.from_proxy?(error) || error.status == 413 || (suspect && confirmed == CONFIRMATIONS)
           return batch.each { |one| deliver(session, [one]) } if batch.size > 1
           return if replace(session, *batch.first, error)
+
+          confirmed = 0
+        elsif suspect && (confirmed.positive? || !post(session, batch, probe: true))
+          confirmed += 1
+        else
+          confirmed = 0
         end
-        probes = suspect && !post(session, batch, probe: true) ? probes + 1 : 0
         warn_of(batch, error)
-        sleep 0.5
+        sleep(confirmed.positive? ? 0.1 : 0.5)
       end
     end
 
