@@ -224,9 +224,7 @@ func (c Candidate) Rewind(from string) (cut *fsmpb.JournalCut, rejection string)
 
 // RetryWarning returns the warnings of the job's RetryEffects, or "". cut is nil, or from Rewind.
 func (c Candidate) RetryWarning(cut *fsmpb.JournalCut) string {
-	w := c.z.v.newWalk(c.ID)
-	w.anticipates = cut == nil && job.AwaitsCompensation(c.z.v.Disk, c.ID) // it may finish before the job's turn
-	return joinNotes(w.start(cut).effects().Warnings, "")
+	return joinNotes(c.z.v.walkLaterRetry(c.ID, cut).effects().Warnings, "")
 }
 
 // Selected describes the job for an AdvanceBulk command. If doing is not nil, the command will skip

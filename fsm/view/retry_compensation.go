@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -43,6 +44,13 @@ func (w *effectsWalk) retryIfStuck(u *job.Compensation) {
 	}
 }
 
+// walkLaterRetry is walkRetry for a retry that may come after a pending compensation has finished.
+func (v View) walkLaterRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWalk {
+	w := v.newWalk(id)
+	w.anticipates = cut == nil && job.AwaitsCompensation(v.Disk, id)
+	return w.start(cut)
+}
+
 // historyAtRetry returns the history that a job will have when its retry is accepted. That is only
 // after its compensation, so advice that is given earlier has to assume that outcome.
 func (w *effectsWalk) historyAtRetry(j *job.Job) []dag.StepHistory {
@@ -53,7 +61,7 @@ func (w *effectsWalk) historyAtRetry(j *job.Job) []dag.StepHistory {
 	history = slices.Clone(history)
 	for i := range history {
 		s := &j.Plan.Graph.Steps[i]
-		if s.Finally || (history[i].Began && (s.Compensable() || s.Function())) {
+		if s.Finally || (history[i].Began && s.Compensable()) {
 			history[i].Compensated = true
 		}
 	}

@@ -67,9 +67,7 @@ func (v View) RetryNeedsReview(ids []record.JobID, more bool) (needs bool, err e
 	defer record.Catch(&err)
 	left := effectsBudget
 	for _, id := range ids {
-		w := v.newWalk(id)
-		w.anticipates = job.AwaitsCompensation(v.Disk, id)
-		w.start(nil)
+		w := v.walkLaterRetry(id, nil)
 		left -= effectsBudget - w.left
 		othersMayDiffer := more && w.varies
 		childrenMayChange := w.anticipates && w.hasChildren

@@ -53,8 +53,8 @@ func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
 // rejecterOfInput returns the descendant that has failed j because it could not evaluate a part of
 // the input that j passes down, or nil. A new job in its place fails likewise.
 func (w *effectsWalk) rejecterOfInput(j *job.Job) *job.Job {
-	for {
-		j = w.rejectingChild(j)                                     // the walk's budget ends the loop
+	for { // the walk's budget limits the depth
+		j = w.rejectingChild(j)
 		if j == nil || job.ReadRunInfo(w.v.Disk, j.ID).Number > 0 { // a later run has an input of its own
 			return nil
 		}
@@ -171,8 +171,8 @@ func originsOf(j *job.Job, value *dag.Expr) (from origins) {
 	return from
 }
 
-// advice returns the end of a sentence about how to replace the value that a failed step of j reads.
-// It returns "" if no single command does that.
+// advice returns the end of a sentence about how to replace the value that a failed step of j
+// reads. It returns "" if no single command does that.
 func (from origins) advice(j *job.Job, step *dag.Step) string {
 	_, isChild := j.PlaceInParent()
 	switch {
