@@ -95,7 +95,7 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 5)));
         Check.Equal([9000, 1, 5], runs);
         await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 2);
-        Check.Equal(true, app.Logged.Any(line => line.Contains("is not reported yet")));
+        Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
     }
 
     public static async Task AShutdownNamesTheJobsThatItCouldNotReport(App app)
