@@ -82,8 +82,8 @@ const defaultTimeout = 30 * time.Second
 //
 // A client finds the leader from any address, follows failovers, and batches concurrent requests.
 // It retries until the caller's deadline, or for 30 s without progress if there is none. If no node
-// has ever responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs a
-// warning at that point.
+// has ever responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs
+// a warning at that point.
 type Client struct {
 	cfg       ClientConfig
 	firstURL  string // of cfg.Addresses[0]

@@ -24,7 +24,8 @@ var (
 )
 
 // untilStalled is the default timeout of a download, which restarts with each call of progress. A
-// limit on the whole value would make a slow link start over forever. A caller's deadline replaces it.
+// limit on the whole value would make a slow link start over forever. A caller's deadline replaces
+// it.
 func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()) {
 	if _, has := ctx.Deadline(); has {
 		return ctx, func() {}, func() {}

@@ -56,7 +56,8 @@ func TestReadResult_TimesOutOnlyWithoutProgress(t *testing.T) {
 	}
 }
 
-// The bytes that a new stream repeats count as progress, but only if the stream before it got further.
+// The bytes that a new stream repeats count as progress, but only if the stream before it got
+// further.
 func TestReadResult_HasTimeToRepeatWhatItHadBeforeABreak(t *testing.T) {
 	for breaks, want := range map[int]string{1: "0123456789", 1000: "01234567"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -708,7 +708,7 @@ internal sealed class Worker(
     private const int DefaultLeaseMs = 15_000;
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
     // After an empty request has passed, a report is sent this often before its content is blamed. No
-    // other request comes between, in case the proxy takes turns among its backends.
+    // further empty request comes between, in case the proxy takes turns among its backends.
     private const int Confirmations = 8;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts

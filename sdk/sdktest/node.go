@@ -87,8 +87,8 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 	return cfg
 }
 
-// dial connects the instance that has started with log. A killed one still runs while it shuts down,
-// and must not forward the calls that it has received.
+// dial connects the instance that has started with log. A killed one still runs while it shuts
+// down, and must not forward the calls that it has received.
 func (n *node) dial(ctx context.Context, address string, log *raftStore) (net.Conn, error) {
 	conn, err := n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
 	if err != nil {

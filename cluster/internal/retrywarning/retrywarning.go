@@ -1,5 +1,5 @@
-// Package retrywarning ranks the warnings of a bulk dry run, which shows only one of them. A node does
-// that within a page, and its client across the pages.
+// Package retrywarning ranks the warnings of a bulk dry run, which shows only one of them. A node
+// does that within a page, and its client across the pages.
 package retrywarning
 
 import "strings"

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// slowChunk is like the body of a chunked response, whose Read waits until it has filled the buffer.
+// slowChunk is like the body of a chunked response, whose Read waits until it has filled the
+// buffer.
 type slowChunk struct{ request *http.Request }
 
 func (c slowChunk) Read(p []byte) (int, error) {

@@ -6,8 +6,8 @@ module Fanfold
     BATCH_BYTES = 256 << 10
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
     CONTENT_STATUSES = [200, 400, 403, 406].freeze
-    # After an empty request has passed, a report is sent this often before its content is blamed. No other
-    # request comes between, in case the proxy takes turns among its backends.
+    # After an empty request has passed, a report is sent this often before its content is blamed. No further
+    # empty request comes between, in case the proxy takes turns among its backends.
     CONFIRMATIONS = 8
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
