@@ -23,18 +23,6 @@ var (
 	uploadCall   = callOptions{transfer: "upload", timeout: conn.TryTimeout}
 )
 
-// untilStalled is the default timeout of a download, which restarts with each call of progress. A
-// limit on the whole value would make a slow link start over forever. A caller's deadline replaces
-// it.
-func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()) {
-	if _, has := ctx.Deadline(); has {
-		return ctx, func() {}, func() {}
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(defaultTimeout, func() { cancel(context.DeadlineExceeded) })
-	return ctx, func() { timer.Reset(defaultTimeout) }, func() { timer.Stop(); cancel(nil) }
-}
-
 // transferWarnings limits a client's warnings about transfers, of which many fail at once.
 type transferWarnings struct {
 	mu   sync.Mutex

@@ -12,7 +12,6 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
@@ -222,50 +221,6 @@ func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *
 	res, err := api.ListShown(ctx, connect.NewRequest(q))
 	if err == nil {
 		m.View = res.Msg
-	}
-	return err
-}
-
-// read streams a stored value into w. Values are immutable, so a broken stream is restarted and the
-// bytes already written are skipped.
-func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
-	what.Namespace = c.cfg.Namespace
-	download := wire.Download{To: w}
-	ctx, progress, stop := untilStalled(ctx)
-	defer stop()
-	var failed error // ends the call without a retry
-	resumedAt := -1
-	err := c.retry(ctx, downloadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel() // ends the stream on an early return
-		stream, err := api.ReadValue(ctx, connect.NewRequest(what))
-		if err != nil {
-			return err
-		}
-		defer stream.Close()
-		download.Restart()
-		// Repeated bytes count as progress, unless the stream keeps breaking at the same place.
-		hasAdvanced := download.Written > resumedAt
-		resumedAt = download.Written
-		for stream.Receive() {
-			if _, err := download.Write(stream.Msg().Data); err != nil {
-				failed = err
-				return nil
-			}
-			if hasAdvanced || download.Written > resumedAt {
-				progress()
-			}
-		}
-		if what.Partial && download.Written > 0 { // cannot resume: results may have been inserted since
-			if failed = stream.Err(); failed != nil && context.Cause(ctx) == context.DeadlineExceeded {
-				failed = context.DeadlineExceeded // the stream reports a stall as a cancellation
-			}
-			return nil
-		}
-		return stream.Err()
-	})
-	if failed != nil {
-		return failed
 	}
 	return err
 }

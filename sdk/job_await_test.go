@@ -56,6 +56,38 @@ func TestReadResult_TimesOutOnlyWithoutProgress(t *testing.T) {
 	}
 }
 
+// Each stall doubles the timeout, so a link that is merely slow gets its value in the end.
+func TestReadResult_RestartsAStalledStreamBeforeTheDeadline(t *testing.T) {
+	for stalls, pause := range map[int]time.Duration{1: 2 * time.Hour, 1000: 100 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+				if i == 4 && stalls > 0 {
+					stalls--
+					time.Sleep(pause)
+				}
+				return nil, nil
+			}})
+			var log logs
+			c, err := sdk.NewClient(sdk.ClientConfig{
+				Addresses: []string{"a:1"}, Dialer: n.Dialer("client"), Logger: log.logger(),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			var b bytes.Buffer
+			if err := c.ReadResult(within(t, time.Hour), "x", &b); err != nil || b.String() != "0123456789" {
+				t.Errorf("with pauses of %v: got %q, %v", pause, b.String(), err)
+			}
+			if !log.has(`is retried" error="the node stopped responding: no data has arrived for 30s`) {
+				t.Errorf("with pauses of %v: no warning", pause)
+			}
+			time.Sleep(pause) // until the node's handlers have ended
+		})
+	}
+}
+
 // The bytes that a new stream repeats count as progress, but only if the stream before it got
 // further.
 func TestReadResult_HasTimeToRepeatWhatItHadBeforeABreak(t *testing.T) {
