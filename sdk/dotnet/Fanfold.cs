@@ -662,7 +662,11 @@ internal sealed class Connection : IDisposable
         {
             return new("NO_LEADER", Text("message")) { Status = status };
         }
-        if (Text("code") is [>= 'A' and <= 'Z', ..] code) return new(code, Text("message")) { Status = status };
+        if (Text("code") is [>= 'A' and <= 'Z', ..] code)
+        {
+            var message = Text("message") is [_, ..] text ? text : $"HTTP {status} {code}";
+            return new(code, message) { Status = status };
+        }
         var temporary = status is 408 or 429 or 500 or > 501;
         return new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", $"HTTP {status} {Text("message")}") { Status = status };
     }
@@ -702,6 +706,8 @@ internal sealed class Worker(
         internal TaskCompletionSource<object> Report { get; } = new();
         // A release would start a second copy of an exclusive job, and fail an at-most-once job.
         internal bool KeepsLease => Task.Exclusive || Task.AtMostOnce;
+        // The cluster no longer wants the outcome, so a release can replace a report that does not pass.
+        internal volatile bool Revoked;
     }
 
     private const string HeartbeatPath = "/v1/worker/heartbeat";
@@ -833,7 +839,11 @@ internal sealed class Worker(
         session = polled.Session;
         Volatile.Write(ref leaseUntil, sent + LeaseMs);
         var reason = opened ? StopReason.Lost : StopReason.Canceled;
-        foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(reason);
+        foreach (var running in polled.Cancel.Select(held.GetValueOrDefault).OfType<Running>())
+        {
+            running.Revoked = true;
+            running.Context.Stop(reason);
+        }
         foreach (var task in polled.Tasks) Start(polled.Session, task);
         if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) nodes.Send(HeartbeatPath, Heartbeat("drain"));
     }
@@ -906,51 +916,53 @@ internal sealed class Worker(
     {
         var report = await running.Report.Task;
         var confirmed = 0;
-        while (await PostAsync(of, running.Task, [report]) is { } error)
+        while (await PostAsync(of, [report]) is { Error: { } error })
         {
-            // With these statuses, a proxy may object to the content of this report, or may reject all for a moment.
-            var suspect = error is FanfoldException { Status: 400 or 403 or 406 };
-            var blamed = suspect && confirmed == Confirmations;
-            if (blamed || error is not FanfoldException { FromProxy: true, Status: not 413 })
-            {
-                var failure = Unreported(running.Task, error, permanent: report is Success);
-                if (await PostAsync(of, running.Task, [failure]) is not FanfoldException)
-                {
-                    logger.LogWarning(
-                        "The attempt of job {Job} counts as failed, because its report was rejected: {Reason}",
-                        running.Task.Job, error.Message);
-                    break;
-                }
-                suspect = false;
-            }
-            var othersPass = suspect && (confirmed > 0 || await PostAsync(of, running.Task, []) is null);
+            var suspect = IsSuspect(error);
+            var blamed = error is not FanfoldException { Status: not 413 } || (suspect && confirmed == Confirmations);
+            if (blamed && await ReplaceAsync(of, running.Task, report, error)) break;
+            var othersPass = suspect && !blamed && (confirmed > 0 || await PostAsync(of, []) is { Error: null });
             confirmed = othersPass ? confirmed + 1 : 0;
-            WarnOfUnsentReport(running.Task, error);
+            if (!othersPass) WarnOfUnsentReport(running.Task, error);
             await Task.Delay(othersPass ? 100 : 500);
+            if (running.Revoked) report = new { running.Task.Lease, release = true };
         }
         held.TryRemove(running.Task.Lease, out _);
     }
 
-    // Returns the error with which the report was rejected, unless its session has ended.
-    private async Task<Exception?> PostAsync(string of, Assignment task, object[] reports)
+    // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
+    // What looks like a node's rejection needs the same confirmation, because a proxy can send it too.
+    private static bool IsSuspect(Exception error) =>
+        error is FanfoldException { Transient: false } and ({ Status: 400 or 403 or 406 } or { FromProxy: false });
+
+    // Fails a job whose report cannot be delivered, and returns whether a node has answered. Work that
+    // has a result is not repeated.
+    private async Task<bool> ReplaceAsync(string of, Assignment task, object report, Exception why)
     {
-        var request = new { session = of, options.Namespace, reports };
-        while (true)
+        var (accepted, error) = await PostAsync(of, [Unreported(task, why, permanent: report is Success)]);
+        if (accepted)
         {
-            try
-            {
-                var response = await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
-                var fromNode = response.ValueKind == JsonValueKind.Object && response.TryGetProperty("rejected", out _);
-                return fromNode ? null : new FanfoldException("HTTP", "the response is not from a node");
-            }
-            catch (FanfoldException e) when (e.Transient && !ended.IsCancellationRequested)
-            {
-                WarnOfUnsentReport(task, e);
-            }
-            catch (Exception e)
-            {
-                return ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e;
-            }
+            logger.LogWarning(
+                "The attempt of job {Job} counts as failed, because its report was rejected: {Reason}",
+                task.Job, why.Message);
+        }
+        return error is null;
+    }
+
+    // There is no error if a node has answered, even that the session has ended, or if the worker has.
+    private async Task<(bool Accepted, Exception? Error)> PostAsync(string of, object[] reports)
+    {
+        try
+        {
+            var request = new { session = of, options.Namespace, reports };
+            var response = await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
+            return Connection.Member(response, "rejected") is { ValueKind: JsonValueKind.Array } rejected
+                ? (rejected.GetArrayLength() == 0, null)
+                : (false, new FanfoldException("HTTP", "the response is not from a node"));
+        }
+        catch (Exception e)
+        {
+            return (false, ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e);
         }
     }
 

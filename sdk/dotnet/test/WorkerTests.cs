@@ -98,6 +98,34 @@ internal static class WorkerTests
         Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
     }
 
+    public static async Task AReportThatNeverArrivesIsHeldUntilItsJobIsCanceled(App app)
+    {
+        var released = false;
+        await using var proxy = await StartProxy(app, report =>
+        {
+            released |= report.Contains("release");
+            return report.Contains("swallowed") ? 200 : null;
+        });
+        var type = app.Handle(new JobType<string>("echo"), text => text);
+        await app.StartAsync();
+        var id = await app.Jobs.EnqueueAsync(type, "swallowed");
+        await Check.Eventually(() => app.Logged.Any(line => line.Contains("is not reported yet")));
+        Check.Equal(false, released);
+        await app.Jobs.CancelAsync(id);
+        await Check.Eventually(() => released);
+    }
+
+    public static async Task AnAttemptCountsAsFailedOnlyIfANodeHasAcceptedThat(App app)
+    {
+        await using var proxy = await StartProxy(app, report =>
+            report.Contains("large") ? 413 : report.Contains("could not be reported") ? 409 : null);
+        var runs = 0;
+        var type = app.Handle(new JobType<int>("text"), _ => ++runs == 1 ? "large" : "small");
+        await app.StartAsync();
+        Check.Equal("small", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 0)));
+        Check.Equal(false, app.Logged.Any(line => line.Contains("counts as failed")));
+    }
+
     public static async Task AShutdownNamesTheJobsThatItCouldNotReport(App app)
     {
         app.Options.Drain = TimeSpan.FromMilliseconds(100);
@@ -125,7 +153,8 @@ internal static class WorkerTests
             var body = await new StreamReader(request.Body).ReadToEndAsync();
             if (path.EndsWith("report") && reject(body) is { } status)
             {
-                return Results.Text(status == 413 ? "[]" : """{"code": "NO_ROUTE"}""", Json, null, status);
+                var code = status switch { 403 => "FORBIDDEN", 409 => "STALE", _ => "NO_ROUTE" };
+                return Results.Text(status == 413 ? "[]" : $$"""{"code": "{{code}}"}""", Json, null, status);
             }
             using var response = request.Method == "GET"
                 ? await node.GetAsync(path + request.QueryString)

@@ -5,7 +5,7 @@ require_relative "helper"
 class WorkerTest < FanfoldTest
   def sessions(queue) = client.call("ListWorkers").fetch("workers", []).select { |one| one.to_json.include?(queue) }
 
-  # Yields a client whose requests pass a proxy. It answers with the status that reject returns for a body.
+  # Yields a client whose requests pass a proxy. It answers with the status and code that reject returns.
   def behind_proxy(reject)
     server = TCPServer.new("127.0.0.1", 0)
     acceptor = Thread.new { loop { Thread.new(server.accept) { |socket| forward(socket, reject) } } }
@@ -19,8 +19,8 @@ class WorkerTest < FanfoldTest
     return unless (head = socket.gets("\r\n\r\n"))
 
     body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
-    status = reject.call(body)
-    error = status == 413 ? "[]" : '{"code":"NO_ROUTE"}'
+    status, code = reject.call(body)
+    error = status == 413 ? "[]" : JSON.generate({ code: code || "NO_ROUTE" })
     return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
 
     TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
@@ -75,8 +75,9 @@ class WorkerTest < FanfoldTest
     use_own_namespace
     runs = []
     results = [Float::NAN, "x" * 9000, "late", "blocked"]
-    polls = [404, 502]
-    reports = [403, 403, 404, 200, 502, 502, *([403, nil] * 9)] # an empty request follows the first 403 of a series
+    polls = [404, 502, 200]
+    # An empty request follows the first 403 of a series. In the end, every second request passes.
+    reports = [[403, "FORBIDDEN"], [401, "UNAUTHENTICATED"], 403, 404, 200, 502, *([403, nil] * 9)]
     reject = lambda do |body|
       next 413 if body.size > 9000
       next 403 if body.include?("blocked")
@@ -97,10 +98,47 @@ class WorkerTest < FanfoldTest
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
+  def test_a_report_that_never_arrives_is_held_until_its_job_is_canceled_and_delays_no_other
+    use_own_namespace
+    released = false
+    reject = lambda do |body|
+      released ||= body.include?("release")
+      200 if body.include?("swallowed")
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(text, _) { text } }, via:) do
+        id = client.submit("t", "swallowed")
+        eventually { @log.string.include?("not reported yet") }
+        assert_equal "next", client.result(client.submit("t", "next"))
+        refute released
+        client.cancel(id)
+        eventually { released }
+      end
+    end
+    refute_match "counts as failed", @log.string
+  end
+
+  def test_an_attempt_counts_as_failed_only_if_a_node_has_accepted_that
+    use_own_namespace
+    answers = [[403, "FORBIDDEN"], [409, "STALE"]]
+    reject = lambda do |body|
+      next 413 if body.include?("large") && answers.any?
+
+      answers.shift if body.include?("was rejected")
+    end
+    runs = 0
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { (runs += 1) == 1 ? "large" : answers.size } }, via:) do
+        assert_equal 0, client.result(client.submit("t"))
+      end
+    end
+    refute_match "counts as failed", @log.string
+  end
+
   def test_a_shutdown_names_the_jobs_that_it_could_not_report
     use_own_namespace
     id = client.submit("t")
-    behind_proxy(->(body) { 404 if body.include?("reports") }) do |via|
+    behind_proxy(->(body) { 404 if body.include?("result") }) do |via|
       worker = via.worker({ "t" => ->(*) { 1 } }, lease: 5, drain: 0.1)
       thread = Thread.new { worker.run }
       eventually { @log.string.include?("not reported yet") }

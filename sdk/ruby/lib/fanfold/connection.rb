@@ -16,6 +16,13 @@ module Fanfold
       status == 404 || status >= 502 || (status != 409 && !REJECTIONS.include?(error.code))
     end
 
+    # A proxy can answer with the status 200 and JSON of its own, which lacks the list that a node sends.
+    def self.expect_from_node(response, list)
+      return if response.is_a?(Hash) && response[list].is_a?(Array)
+
+      raise Error.new("HTTP", "the response is not from a node", status: 200)
+    end
+
     def initialize(address, certificates, token)
       @certificates = certificates
       @nodes = Array(address).join(",").split(",").map(&:strip).map do |node|
@@ -144,10 +151,11 @@ module Fanfold
       wrapped = Array(info["details"]).grep(Hash).dig(0, "debug") # by the full API
       info = wrapped if wrapped.is_a?(Hash)
       status = response.code.to_i
-      return Error.new(code_of(info), info["message"], status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
+      plain = "HTTP #{status}: #{text[0, 500]}"
+      return Error.new(code_of(info), info["message"] || plain, status:) if info["code"].to_s.match?(/\A[A-Z_]+\z/)
 
       temporary = [408, 429, 500, 502, 503, 504].include?(status)
-      Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", "HTTP #{status}: #{text[0, 500]}", status:)
+      Error.new(temporary ? "OUTCOME_UNKNOWN" : "HTTP", plain, status:)
     end
 
     # A leader up to release 0.8 rejects the removed node that has forwarded a request. The caller is

@@ -24,6 +24,7 @@ module Fanfold
       sent = Fanfold.now
       body = JSON.generate(@hello.merge(session: id, running:, waitMs: Messages.millis(wait)))
       _, response = @connection.request("/v1/worker/poll", body, wait: interval, headers: @nonce)
+      Connection.expect_from_node(response, "tasks")
       log_loss if id && id != response["session"]
       @id = response["session"]
       @renewed = sent

@@ -47,6 +47,7 @@ module Fanfold
     def run
       @concurrency.times { background { work } }
       @helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
+      @helpers << background { @reporter.redeliver { |done| forget(done) } }
       @helpers << background { send_progress }
       @helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
@@ -93,7 +94,10 @@ module Fanfold
       reason = @session.id == previous ? :canceled : :lost
       draining = -> { @quiet }
       @lock.synchronize do
-        response["cancel"].each { |lease| @held[lease]&.stop(reason) }
+        response["cancel"].filter_map { |lease| @held[lease] }.each do |attempt|
+          attempt.stop(reason)
+          @reporter.revoke(attempt)
+        end
         response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session.id, draining)) }
       end
     end
@@ -111,14 +115,12 @@ module Fanfold
       end
     end
 
-    def release(attempt) = @reporter.add(attempt, JSON.generate({ lease: attempt.lease, release: true }))
-
     def release_waiting
       @prefetch.pause
       @waiting.size.times do
         attempt = @waiting.pop(true)
         # An at-most-once job is never prefetched, but can wait behind the jobs of a lost session.
-        attempt.at_most_once? ? @waiting.push(attempt) : release(attempt)
+        attempt.at_most_once? ? @waiting.push(attempt) : @reporter.release(attempt)
       end
     rescue ThreadError
       nil # none is left
@@ -167,7 +169,7 @@ module Fanfold
       release_waiting
       held.select { |attempt| attempt.waiting_for.zero? }.each do |attempt|
         attempt.stop(:shutdown)
-        release(attempt) unless keeps_lease?(attempt)
+        @reporter.release(attempt) unless keeps_lease?(attempt)
       end
       deadline = Fanfold.now + RELEASE_WAIT
       sleep 0.02 until held.all? { |attempt| keeps_lease?(attempt) } || Fanfold.now > deadline
