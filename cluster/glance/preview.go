@@ -99,8 +99,10 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 	p.Rejected += page.GetRejected()
 	p.Rejection = cmp.Or(page.GetLastRejection(), p.Rejection)
 	p.Warned += page.GetWarned()
-	if retrywarning.Replaces(page.GetLastWarning(), p.Warning) {
-		p.Warning = page.GetLastWarning()
+	if p.action == "RETRY" {
+		p.Warning = retrywarning.Merge(p.Warning, page.GetLastWarning())
+	} else {
+		p.Warning = retrywarning.Pick(p.Warning, page.GetLastWarning())
 	}
 	p.KeyHolders = append(p.KeyHolders, page.GetEffects().GetKeyHolders()...)
 	p.Estimate = p.Estimate || page.GetEffects().GetEstimate()

@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -44,6 +46,17 @@ func (w *effectsWalk) retryIfStuck(u *job.Compensation) {
 	}
 }
 
+// noteCompensation warns of a detached child that its parent cannot resume yet. The parent of an
+// attached one awaits the compensation too, and is rejected itself.
+func (w *effectsWalk) noteCompensation(c *job.Job) {
+	if manage.Above(w.family, c) != nil {
+		return
+	}
+	if r := job.ReadCompensation(w.v.Disk, c.ID).MayRetry(c.ID); r != nil {
+		w.blocked.add(maxEffectsNamed, "this retry cannot resume a child job, because "+wording.Text(r.Message))
+	}
+}
+
 // walkLaterRetry is walkRetry for a retry that may come after a pending compensation has finished.
 func (v View) walkLaterRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWalk {
 	w := v.newWalk(id)
@@ -55,7 +68,7 @@ func (v View) walkLaterRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWal
 // after its compensation, so advice that is given earlier has to assume that outcome.
 func (w *effectsWalk) historyAtRetry(j *job.Job) []dag.StepHistory {
 	history := w.family.History(j)
-	if !w.anticipates || j.ID != w.asked {
+	if mayAnticipate := w.anticipates || j.ID != w.asked; !mayAnticipate || !job.AwaitsCompensation(w.v.Disk, j.ID) {
 		return history
 	}
 	history = slices.Clone(history)

@@ -113,7 +113,7 @@ type effectsWalk struct {
 	partial bool // the budget has not sufficed
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// anticipates is set to judge the job as if its compensation had finished. That does not extend
-	// to child jobs, so hasChildren says whether the walk has met one.
+	// to the children that it has yet to compensate, so hasChildren says whether the walk has met one.
 	anticipates, hasChildren bool
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool
@@ -123,6 +123,7 @@ type effectsWalk struct {
 	repeats, forgets, drops, loops, signals namedList
 	atMostOnce                              namedList // such steps that may have had an effect
 	forked                                  namedList // warnings about jobs that have forks
+	blocked                                 namedList // warnings about children that await their compensation
 	failsAgain                              namedList // warnings about values that are rejected again
 	keyWarnings                             []string
 }
@@ -164,7 +165,7 @@ func (w *effectsWalk) effects() RetryEffects {
 	default:
 		e.Warnings = []string{"this retry " + harm}
 	}
-	e.Warnings = slices.Concat(e.Warnings, w.forked.items, w.keyWarnings, w.failsAgain.items)
+	e.Warnings = slices.Concat(e.Warnings, w.forked.items, w.keyWarnings, w.blocked.items, w.failsAgain.items)
 	return e
 }
 
@@ -303,6 +304,7 @@ func (w *effectsWalk) children(j *job.Job, i uint32, action dag.RerunAction) {
 		switch tolerated := len(link) > len(j.ID); {
 		case tolerated:
 		case c != nil:
+			w.noteCompensation(c)
 			w.resume(c)
 		case w.v.Disk.Get(record.KeyResult(at)) == nil:
 			w.repeats.add(maxEffectsNamed, "the deleted child job "+record.JobID(link).String())

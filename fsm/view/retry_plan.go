@@ -103,6 +103,8 @@ func (p *retryPlanner) follow(step *RerunStep, link []byte) {
 	switch {
 	case !child.State.Ended():
 		step.Why = "its child job is still running"
+	case job.AwaitsCompensation(p.v.Disk, id):
+		step.Why = "the compensation of its child job has not finished"
 	case len(child.Steps) > p.left:
 		p.left, p.partial = 0, true
 	default:

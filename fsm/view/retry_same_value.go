@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -47,7 +48,7 @@ func (w *effectsWalk) rejectsSameValue(j *job.Job, actions []dag.RerunAction) {
 	}
 	warning := fmt.Sprintf("this retry keeps the value that %s%s could not evaluate, so it fails there again",
 		w.v.evaluator(rejecter), w.of(rejecter))
-	w.failsAgain.add(maxEffectsNamed, warning+from.advice(j, step))
+	w.failsAgain.add(maxEffectsNamed, warning+w.advice(j, step, from))
 }
 
 // rejecterOfInput returns the descendant that has failed j because it could not evaluate a part of
@@ -135,11 +136,16 @@ func (v View) rejectedValue(j *job.Job) *dag.Expr {
 
 // evaluator names what has failed a job that has a rejectedValue.
 func (v View) evaluator(j *job.Job) string {
-	failure := v.taskError(j.Plan.Graph, j.FailedAt)
-	if failure.Err.GetType() == badAgain {
+	if v.failedInLoop(j) {
 		return "the continue-as-new"
 	}
-	return "step " + failure.Step
+	return "step " + v.taskError(j.Plan.Graph, j.FailedAt).Step
+}
+
+// failedInLoop reports whether a failed job could not evaluate the condition of its continue-as-new.
+func (v View) failedInLoop(j *job.Job) bool {
+	failure := v.taskError(j.Plan.Graph, j.FailedAt)
+	return failure != nil && failure.Err.GetType() == badAgain
 }
 
 // origins says what a user would have to replace in order to change a value.
@@ -173,14 +179,18 @@ func originsOf(j *job.Job, value *dag.Expr) (from origins) {
 
 // advice returns the end of a sentence about how to replace the value that a failed step of j
 // reads. It returns "" if no single command does that.
-func (from origins) advice(j *job.Job, step *dag.Step) string {
-	_, isChild := j.PlaceInParent()
+func (w *effectsWalk) advice(j *job.Job, step *dag.Step, from origins) string {
+	place, isChild := j.PlaceInParent()
 	switch {
-	case from.input && j.Plan.Graph.Again != nil: // a repair is rejected if only the loop reads the input
+	case from.input && len(from.results) > 0:
 		return ""
-	case from.input && len(from.results) == 0:
+	case from.input && w.v.failedInLoop(j): // a repair is rejected if only the loop reads the input
+		return ""
+	case from.input && manage.MayRetryChild(w.family, j) != nil:
+		return w.adviceForParent(place)
+	case from.input:
 		return fmt.Sprintf(": to correct the input, start with `fanfold job retry %s --input JSON --dry-run`", j.ID)
-	case from.input || len(from.results) != 1:
+	case len(from.results) != 1:
 		return ""
 	case isChild: // its parent would not get the result of a fork
 		return ""
@@ -190,4 +200,17 @@ func (from origins) advice(j *job.Job, step *dag.Step) string {
 	}
 	return fmt.Sprintf(": to correct the result, start with "+
 		"`fanfold job fork %s --from %s --result %s=JSON --replace --dry-run`", j.ID, step.Name, from.results[0])
+}
+
+// adviceForParent is advice for the input of a child that only its parent may retry.
+func (w *effectsWalk) adviceForParent(place record.TaskRef) string {
+	parent := w.family.Job(place.Job)
+	if parent == nil || parent.State != record.JobFailure {
+		return ""
+	}
+	step := &parent.Plan.Graph.Steps[place.Step]
+	if !step.Child() { // a function has computed the input
+		return ""
+	}
+	return w.advice(parent, step, originsOf(parent, &step.Input))
 }

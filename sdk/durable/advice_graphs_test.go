@@ -56,27 +56,6 @@ func TestAdvice_PreviewsTheRetryOfAnAtMostOnceCompensation(t *testing.T) {
 	})
 }
 
-// The list of problems advises both retries at once, and the second runs after the compensation.
-func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
-	inWorld(t, func(w *world) {
-		charge := w.compensated("charge", sdk.Permanent(errDeclined))
-		mail := w.task("mail")
-		order := sdk.NewWorkflow("order", func(in sdk.Ref[string]) sdk.Ref[int] {
-			return declinedAfter(sdk.Then(sdk.Then(in, charge), mail))
-		})
-		w.serve(order)
-		wantFailure(w, submit(w, order, ""))
-		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
-			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
-		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
-			Operation: &apiv1.BulkOperation{Action: "RETRY", Filter: &apiv1.ListJobsRequest{Workflow: "order"}},
-		})
-		if bulk.Rejected != 1 || len(bulk.Workflows) != 0 {
-			w.Errorf("the bulk dry run is %v", bulk)
-		}
-	})
-}
-
 type screening struct {
 	Fraud bool
 	Due   time.Time

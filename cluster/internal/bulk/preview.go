@@ -3,10 +3,10 @@ package bulk
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/internal/retrywarning"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -15,22 +15,12 @@ import (
 // maxNamedJobs limits the IDs of one request.
 const maxNamedJobs = 1000
 
-// maxWarnedNamed limits the other jobs that a warning names.
-const maxWarnedNamed = 10
-
-// warnedJobs is what a page remembers of its jobs that have a warning.
-type warnedJobs struct {
-	first       []string
-	shown, text string // the job whose warning the response has, and that warning
-}
-
 // page collects one response of a preview.
 type page struct {
 	*Selection
 	res       *apiv1.PreviewBulkResponse
 	counts    map[string]*apiv1.BulkCount
 	effects   *effects
-	warned    *warnedJobs
 	keepsKeys bool // the cluster has fsm.VersionCancelKeys
 }
 
@@ -50,9 +40,9 @@ func Preview(
 	s.countsSkipped = !q.GetOperation().GetFilter().GetWaiting() && !s.query.ReadsInputs()
 	p := page{
 		Selection: s, res: &apiv1.PreviewBulkResponse{Cutoff: s.cutoffMS}, counts: map[string]*apiv1.BulkCount{},
-		keepsKeys: m.Version() >= fsm.VersionCancelKeys, warned: &warnedJobs{},
+		keepsKeys: m.Version() >= fsm.VersionCancelKeys,
 	}
-	if p.effects, err = newEffects(s, q.GetCounted()); err != nil {
+	if p.effects, err = newEffects(s, v, q.GetCounted()); err != nil {
 		return nil, err
 	}
 	if s.named != nil {
@@ -129,10 +119,9 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 		p.res.Rejected++
 		p.res.LastRejection = selected.Rejection
 		return true
-	case p.Action == fsmpb.Bulk_RETRY && hasStuckCompensation(c):
-		p.res.Rejected++
-		p.res.LastRejection = fmt.Sprintf("the compensation of job %s is stuck: resume it, and then repeat this "+
-			"dry run, whose warnings depend on it", c.ID)
+	case p.Action == fsmpb.Bulk_RETRY && p.rejectsRetry(c):
+		// The operation may reach the job after the obstacle, such as a compensation, is gone.
+		p.warn(c, c.RetryWarning(nil))
 		return true
 	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
 		p.res.Rejected++
@@ -148,39 +137,32 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	}
 	p.addSample(c)
 	passesKey := p.effects.add(c)
-	if warning := p.warning(c, selected, passesKey); warning != "" {
-		p.warn(c.ID.String(), warning)
-	}
+	p.warn(c, p.warning(c, selected, passesKey))
 	return true
 }
 
-// hasStuckCompensation reports whether a job's compensation job has failed or was canceled.
-func hasStuckCompensation(c fsm.Candidate) bool {
-	by, ok := c.CompensationJob()
-	return ok && by.State().Ended() && !c.Compensated()
+// rejectsRetry counts a job whose retry would be rejected now, and reports whether it has.
+func (p page) rejectsRetry(c fsm.Candidate) bool {
+	r := p.effects.view.MayRetry(c.ID)
+	if r != nil {
+		p.res.Rejected++
+		p.res.LastRejection = wording.Text(r.Message)
+	}
+	return r != nil
 }
 
-// warn counts a job with a warning. The warnings of retries differ in weight, as for a fork that has
-// failed and one that has paid, so the one that is shown also names other jobs of the page.
-func (p page) warn(id, warning string) {
-	p.res.Warned++
-	w := p.warned
-	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
-	if retrywarning.Replaces(text, w.text) {
-		w.shown = id
-		w.text = text
-	}
-	p.res.LastWarning = w.text
-	if p.Action != fsmpb.Bulk_RETRY {
+// warn counts a job unless its warning is "".
+func (p page) warn(c fsm.Candidate, warning string) {
+	if warning == "" {
 		return
 	}
-	if len(w.first) <= maxWarnedNamed {
-		w.first = append(w.first, id)
-	}
-	others := slices.DeleteFunc(slices.Clone(w.first), func(other string) bool { return other == w.shown })
-	if len(others) > 0 {
-		p.res.LastWarning += ". `fanfold job retry ID --dry-run` shows the warnings of others, such as " +
-			strings.Join(others[:min(len(others), maxWarnedNamed)], ", ")
+	p.res.Warned++
+	id := c.ID.String()
+	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
+	if p.Action == fsmpb.Bulk_RETRY {
+		p.res.LastWarning = retrywarning.Merge(p.res.LastWarning, text)
+	} else {
+		p.res.LastWarning = retrywarning.Pick(p.res.LastWarning, text)
 	}
 }
 

@@ -1,13 +1,71 @@
-// Package retrywarning ranks the warnings of a bulk dry run, which shows only one of them. A node
-// does that within a page, and its client across the pages.
+// Package retrywarning combines the warnings of a bulk dry run, which shows only one of them. A
+// node does that within a page, and its client across the pages. Each warning has the form
+// "job ID: TEXT", or is "".
 package retrywarning
 
-import "strings"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
-// Replaces reports whether next is shown in place of the earlier warning. Both have the form
-// "job ID: TEXT", or are "". A retry that only fails again must not hide one that does harm.
-func Replaces(next, earlier string) bool {
-	return next != "" && (earlier == "" || !isHarmless(next) || isHarmless(earlier))
+const (
+	othersIntro = ". `fanfold job retry ID --dry-run` shows the warnings of others, such as "
+	maxOthers   = 10
+)
+
+// Pick returns the later warning, unless its retry only fails again and the earlier one does harm.
+func Pick(earlier, later string) string {
+	if later == "" || (earlier != "" && isHarmless(later) && !isHarmless(earlier)) {
+		return earlier
+	}
+	return later
+}
+
+// Merge is Pick, but its result also names other jobs that have a warning, harmful ones first. The
+// warnings of retries differ in weight, as for a fork that has failed and one that has paid. Both
+// arguments may be results of Merge.
+func Merge(earlier, later string) string {
+	if earlier == "" || later == "" {
+		return cmp.Or(earlier, later)
+	}
+	shown, hidden := later, earlier
+	if Pick(earlier, later) == earlier {
+		shown, hidden = earlier, later
+	}
+	text, kept := split(shown)
+	_, added := split(hidden)
+	others := slices.Concat([]string{jobOf(hidden)}, interleave(added, kept))
+	if isHarmless(hidden) { // and so are the others that it names
+		others = slices.Concat(kept, []string{jobOf(hidden)}, added)
+	}
+	return text + othersIntro + strings.Join(others[:min(len(others), maxOthers)], ", ")
+}
+
+func split(warning string) (text string, others []string) {
+	i := strings.LastIndex(warning, othersIntro)
+	if i < 0 {
+		return warning, nil
+	}
+	return warning[:i], strings.Split(warning[i+len(othersIntro):], ", ")
+}
+
+func jobOf(warning string) string {
+	head, _, _ := strings.Cut(warning, ": ")
+	return strings.TrimPrefix(head, "job ")
+}
+
+// interleave keeps the first items of both lists near the front.
+func interleave(a, b []string) (both []string) {
+	for i := range max(len(a), len(b)) {
+		if i < len(a) {
+			both = append(both, a[i])
+		}
+		if i < len(b) {
+			both = append(both, b[i])
+		}
+	}
+	return both
 }
 
 // isHarmless relies on the order of fsm.RetryEffects, which has this warning last.

@@ -1,0 +1,104 @@
+package durable_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func (w *world) previewBulkRetry(workflow string) *apiv1.PreviewBulkResponse {
+	return ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
+		Operation: &apiv1.BulkOperation{Action: "RETRY", Filter: &apiv1.ListJobsRequest{Workflow: workflow}},
+	})
+}
+
+// stuckOrder returns a saga that sends a mail, fails, and cannot be compensated.
+func (w *world) stuckOrder() *sdk.Workflow[string, int] {
+	charge := w.compensated("charge", sdk.Permanent(errDeclined))
+	mail := w.task("mail")
+	return sdk.NewWorkflow("order", func(in sdk.Ref[string]) sdk.Ref[int] {
+		return declinedAfter(sdk.Then(sdk.Then(in, charge), mail))
+	})
+}
+
+// The list of problems advises both retries at once, and the second runs after the compensation.
+// That may also finish while a bulk operation is under way.
+func TestAdvice_ForeseesWhatARetryRepeatsAfterAStuckCompensation(t *testing.T) {
+	inWorld(t, func(w *world) {
+		order := w.stuckOrder()
+		w.serve(order)
+		job := submit(w, order, "")
+		wantFailure(w, job)
+		w.wantMention("the problems", w.problems(), "DEAD_JOBS: fanfold bulk retry --workflow order --dry-run",
+			"NOT_COMPENSATED: fanfold dead retry --workflow order.undo")
+		e, err := w.Client().Explain(w.ctx, job.ID())
+		w.must(err)
+		compensation := e.Chain[0].Id
+		bulk := w.previewBulkRetry("order")
+		if bulk.Rejected != 1 || len(bulk.Workflows) != 0 {
+			w.Errorf("the bulk dry run is %v", bulk)
+		}
+		w.wantMention("the rejection", bulk.LastRejection, compensation+" first, starting with --dry-run")
+		w.wantMention("the warning", bulk.LastWarning, "repeats, under new idempotency keys, step mail")
+
+		ask(w, apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: compensation})
+		if bulk := w.previewBulkRetry("order"); bulk.Rejected != 1 {
+			w.Errorf("without the compensation job, the bulk dry run is %v", bulk)
+		}
+	})
+}
+
+func TestAdvice_SaysThatADetachedChildAwaitsItsCompensation(t *testing.T) {
+	inWorld(t, func(w *world) {
+		order := w.stuckOrder()
+		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return sdk.ThenJob(in, order, sdk.Detached())
+		})
+		w.serve(parent)
+		job := submit(w, parent, "")
+		wantFailure(w, job)
+		time.Sleep(time.Second)
+		plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
+		w.wantMention("the dry run", plan.Warnings, "is stuck: retry its compensation job", "step mail of job")
+		if strings.Contains(plan.String(), "KEEP") {
+			w.Errorf("the dry run keeps steps of the child: %v", plan)
+		}
+		if effects := w.previewBulkRetry("parent").GetEffects().GetEffects(); len(effects) > 0 {
+			w.Errorf("the bulk dry run has the effects %v", effects)
+		}
+	})
+}
+
+// A child of a saga that was rolled back cannot be retried alone.
+func TestAdvice_NamesAJobWhoseInputCanBeCorrected(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.compensated("charge", nil)
+		remind := w.task("remind")
+		dated := sdk.NewWorkflow("dated", func(in sdk.Ref[screening]) sdk.Ref[string] {
+			return sdk.Then(sdk.Then(sdk.Const(in, ""), charge), remind, dueAt(in))
+		})
+		sagas := sdk.NewWorkflow("sagas", func(in sdk.Ref[[]screening]) sdk.Ref[[]string] {
+			return sdk.EachJob(in, dated)
+		})
+		last := sdk.NewTask("last", func(context.Context, string) (bool, error) { return false, nil })
+		loop := sdk.NewWorkflow("loop", func(in sdk.Ref[screening]) sdk.Ref[bool] {
+			again := sdk.Then(sdk.Const(in, ""), last, dueAt(in))
+			sdk.Again(in, again, in)
+			return again
+		})
+		w.serve(sagas, loop)
+		bad := screening{Due: time.Now().AddDate(20, 0, 0)}
+		mapped := submit(w, sagas, []screening{{}, bad})
+		wantFailure(w, mapped)
+		looping := submit(w, loop, bad)
+		wantFailure(w, looping)
+		for _, id := range []string{mapped.ID(), looping.ID()} {
+			w.wantMention("the dry run", w.retryWarnings(id), id+" --input JSON --dry-run`")
+		}
+	})
+}
