@@ -76,7 +76,7 @@ public sealed class FanfoldException(string code, string message, Exception? inn
     internal bool RouteLost => !Transient &&
         (Code == "HTTP" || Status >= 502 || (Status is 401 or 403 or 404 && !Denied && Code != "NOT_FOUND"));
     // For a worker's requests: it is none of a node's rejections. A proxy's JSON can have a code too.
-    internal bool FromProxy => Status is 404 or >= 502 ||
+    internal bool FromProxy => Status is 404 or >= 502 || Code == "HTTP" ||
         (Status != 409 && Code is not ("INVALID" or "UNAUTHENTICATED" or "FORBIDDEN" or "TOO_LARGE" or "INTERNAL"));
     internal int Status { get; init; }
     internal bool AfterUnknownTry { get; set; }
@@ -700,6 +700,7 @@ internal sealed class Worker(
         bool Exclusive, bool AtMostOnce, Dictionary<string, string>? Headers);
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
     private sealed record Success(string Lease, JsonElement Result);
+    private sealed record Failure(string Lease, Dictionary<string, object?> Error);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline)
     {
         // It is set by the handler's end or by the shutdown, whichever comes first.
@@ -713,8 +714,8 @@ internal sealed class Worker(
     private const string HeartbeatPath = "/v1/worker/heartbeat";
     private const int DefaultLeaseMs = 15_000;
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
-    // After an empty request has passed, a report is sent this often before its content is blamed. No
-    // further empty request comes between, in case the proxy takes turns among its backends.
+    // A report's content is blamed if this many empty requests pass, and it is then rejected as often.
+    // The two kinds do not alternate, in case the proxy takes turns among its backends.
     private const int Confirmations = 8;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
@@ -829,8 +830,8 @@ internal sealed class Worker(
             running = held.Keys,
             ttlMs = LeaseMs,
             waitMs = StoppingFor < 0 ? HeartbeatMs : 100,
-        }).Deserialize<Polled>(Connection.Wire)!;
-        if (polled.Session is null) throw new FanfoldException("HTTP", "the response is not from a node");
+        }).Deserialize<Polled>(Connection.Wire);
+        if (polled?.Session is null) throw new FanfoldException("HTTP", "the response is not from a node");
         var opened = polled.Session != session;
         if (opened && session is not null)
         {
@@ -915,31 +916,45 @@ internal sealed class Worker(
     private async Task ReportAsync(string of, Running running)
     {
         var report = await running.Report.Task;
-        var confirmed = 0;
-        while (await PostAsync(of, [report]) is { Error: { } error })
+        while (await ExamineAsync(of, report) is ({ } error, var blamed))
         {
-            var suspect = IsSuspect(error);
-            var blamed = error is not FanfoldException { Status: not 413 } || (suspect && confirmed == Confirmations);
             if (blamed && await ReplaceAsync(of, running.Task, report, error)) break;
-            var othersPass = suspect && !blamed && (confirmed > 0 || await PostAsync(of, []) is { Error: null });
-            confirmed = othersPass ? confirmed + 1 : 0;
-            if (!othersPass) WarnOfUnsentReport(running.Task, error);
-            await Task.Delay(othersPass ? 100 : 500);
+            WarnOfUnsentReport(running.Task, error);
+            await Task.Delay(500);
             if (running.Revoked) report = new { running.Task.Lease, release = true };
         }
         held.TryRemove(running.Task.Lease, out _);
     }
 
+    // Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
+    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, object report)
+    {
+        var (_, error) = await PostAsync(of, [report]);
+        if (error is not FanfoldException { Code: not "TOO_LARGE" }) return (error, true);
+        if (!IsSuspect(error)) return (error, false);
+        for (var i = 0; i < Confirmations; i++)
+        {
+            if (await PostAsync(of, []) is { Error: not null }) return (error, false);
+        }
+        for (var i = 0; i < Confirmations && IsSuspect(error); i++)
+        {
+            await Task.Delay(100);
+            (_, error) = await PostAsync(of, [report]);
+        }
+        return (error, IsSuspect(error));
+    }
+
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
     // What looks like a node's rejection needs the same confirmation, because a proxy can send it too.
-    private static bool IsSuspect(Exception error) =>
-        error is FanfoldException { Transient: false } and ({ Status: 400 or 403 or 406 } or { FromProxy: false });
+    private static bool IsSuspect(Exception? error) => error is FanfoldException { Transient: false } and
+        ({ Status: 400 or 403 or 406 or 413 } or { FromProxy: false });
 
     // Fails a job whose report cannot be delivered, and returns whether a node has answered. Work that
-    // has a result is not repeated.
+    // has a result or a permanent error is not repeated.
     private async Task<bool> ReplaceAsync(string of, Assignment task, object report, Exception why)
     {
-        var (accepted, error) = await PostAsync(of, [Unreported(task, why, permanent: report is Success)]);
+        var permanent = report is Success || (report is Failure failure && failure.Error["permanent"] is true);
+        var (accepted, error) = await PostAsync(of, [Unreported(task, why, permanent)]);
         if (accepted)
         {
             logger.LogWarning(
@@ -977,7 +992,9 @@ internal sealed class Worker(
 
     private static object Unreported(Assignment task, Exception why, bool permanent)
     {
-        var message = $"the outcome could not be reported: {why.GetType().Name}: {Clip(why.Message)}";
+        // A proxy that filters content may reject its own error text too.
+        var reason = why is FanfoldException { FromProxy: true } proxy ? $"HTTP {proxy.Status}" : Clip(why.Message);
+        var message = $"the outcome could not be reported: {why.GetType().Name}: {reason}";
         return new { task.Lease, error = new { message, permanent } };
     }
 
@@ -1009,7 +1026,7 @@ internal sealed class Worker(
             };
             if (own?.RetryAfter is { } delay) error["retryAfterMs"] = Math.Max(1, Connection.Millis(delay));
             if (own?.Details is { } details) error["details"] = details;
-            return new { task.Lease, error };
+            return new Failure(task.Lease, error);
         }
         finally
         {

@@ -76,8 +76,8 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
-        // An empty request follows the first 403 of a series. In the end, every second request passes.
-        Queue<int?> outage = new([403, 403, 404, 200, 502, 403, null, 403, null, 403, null, 403, null]);
+        // Empty requests follow a 403. In the end, one of them passes in a long series of rejections.
+        Queue<int?> outage = new([403, 403, 404, 200, 502, 413, null, .. Enumerable.Repeat<int?>(403, 8)]);
         await using var proxy = await StartProxy(app, report =>
         {
             if (report.Length > 9000) return 413;
@@ -87,6 +87,7 @@ internal static class WorkerTests
         var type = app.Handle(new JobType<int>("text", Attempts: 2), length =>
         {
             runs.Add(length);
+            if (length == 5) throw new JobException("xxxxx") { Permanent = true };
             return new string('x', length);
         });
         await app.StartAsync();

@@ -20,7 +20,7 @@ class WorkerTest < FanfoldTest
 
     body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
     status, code = reject.call(body)
-    error = status == 413 ? "[]" : JSON.generate({ code: code || "NO_ROUTE" })
+    error = status == 413 && !code ? "[]" : JSON.generate({ code: code || "NO_ROUTE", message: "blocked" })
     return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
 
     TCPSocket.open(*ENV.fetch("FANFOLD_ADDR").split(":")) do |node|
@@ -74,10 +74,10 @@ class WorkerTest < FanfoldTest
   def test_a_result_that_cannot_be_serialized_or_delivered_does_not_repeat_the_work
     use_own_namespace
     runs = []
-    results = [Float::NAN, "x" * 9000, "late", "blocked"]
-    polls = [404, 502, 200]
-    # An empty request follows the first 403 of a series. In the end, every second request passes.
-    reports = [[403, "FORBIDDEN"], [401, "UNAUTHENTICATED"], 403, 404, 200, 502, *([403, nil] * 9)]
+    results = [-> { Float::NAN }, -> { "x" * 9000 }, -> { "late" }, -> { raise Fanfold::Permanent, "blocked" }]
+    polls = [404, 502, 200, nil, [403, "FORBIDDEN"]]
+    # Empty requests follow a 403. In the end, one of them passes in a long series of rejections.
+    reports = [502, [403, "FORBIDDEN"], [401, "UNAUTHENTICATED"], 413, nil, *([403] * 8)]
     reject = lambda do |body|
       next 413 if body.size > 9000
       next 403 if body.include?("blocked")
@@ -86,7 +86,7 @@ class WorkerTest < FanfoldTest
       reports.shift if runs.last == 2 && body.include?("reports")
     end
     behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(n, _) { results[runs.push(n).last] } }, via:) do
+      with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
         assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
         assert_equal "late", client.result(client.submit("t", 2))
@@ -118,11 +118,30 @@ class WorkerTest < FanfoldTest
     refute_match "counts as failed", @log.string
   end
 
+  # The proxy holds the third request for each report until the other reports have got that far.
+  def test_rejected_reports_are_confirmed_side_by_side
+    use_own_namespace
+    tries = Hash.new(0)
+    reject = lambda do |body|
+      names = body.scan(/blocked\d/)
+      tries[names.first] += 1 if names.one?
+      eventually { tries.size == 3 && tries.values.min >= 3 } if names.one? && tries[names.first] >= 3
+      403 if names.any?
+    end
+    ids = client.submit_all(Array.new(3) { |n| ["t", "blocked#{n}"] })
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(text, _) { text } }, via:) do
+        ids.each { |id| assert_match "HTTP 403", exhaust(id).message }
+      end
+    end
+    refute_match "not reported yet", @log.string # as it would be after a request has timed out
+  end
+
   def test_an_attempt_counts_as_failed_only_if_a_node_has_accepted_that
     use_own_namespace
     answers = [[403, "FORBIDDEN"], [409, "STALE"]]
     reject = lambda do |body|
-      next 413 if body.include?("large") && answers.any?
+      next [413, "TOO_LARGE"] if body.include?("large") && answers.any?
 
       answers.shift if body.include?("was rejected")
     end

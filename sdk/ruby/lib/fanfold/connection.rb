@@ -13,7 +13,7 @@ module Fanfold
     def self.from_proxy?(error)
       return false unless (status = error&.status)
 
-      status == 404 || status >= 502 || (status != 409 && !REJECTIONS.include?(error.code))
+      status == 404 || status >= 502 || error.code == "HTTP" || (status != 409 && !REJECTIONS.include?(error.code))
     end
 
     # A proxy can answer with the status 200 and JSON of its own, which lacks the list that a node sends.

@@ -2,26 +2,28 @@
 
 module Fanfold
   # Sends the reports of attempts. Those that end while a request is under way share the next one.
-  # If that request fails, a second thread sends its reports one by one, so that a report which never
-  # passes holds up no other.
+  # If that request fails, each of its reports gets a thread, so that one which never passes holds up
+  # no other. A worker's slots limit the reports, and so the threads.
   class Reporter
     BATCH_BYTES = 256 << 10
+    BATCH_SECONDS = 2 # of retries, so that a failover seldom splits a batch
+    MAX_REQUESTS = 32 # of those threads, so that an outage does not use up the file descriptors
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
-    CONTENT_STATUSES = [400, 403, 406].freeze
-    # After an empty request has passed, a report is sent this often before its content is blamed. No further
-    # empty request comes between, in case the proxy takes turns among its backends.
+    CONTENT_STATUSES = [400, 403, 406, 413].freeze
+    # A report's content is blamed if this many empty requests pass, and it is then rejected as often.
+    # The two kinds do not alternate, in case the proxy takes turns among its backends.
     CONFIRMATIONS = 8
-    QUIET_SECONDS = 5 # a failover is shorter, and logs nothing
+    QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
 
-    Entry = Struct.new(:attempt, :report, :revoked)
+    Entry = Struct.new(:attempt, :report, :revoked, :thread)
 
     def initialize(connection, namespace)
       @connection = connection
       @namespace = JSON.generate(namespace)
-      @queue = Queue.new # a worker's slots limit the length of both
-      @undelivered = Queue.new
+      @queue = Queue.new
+      @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @next_warning = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
@@ -39,31 +41,19 @@ module Fanfold
     # The cluster no longer wants this attempt's outcome, so a release can replace a report that does not pass.
     def revoke(attempt) = @lock.synchronize { @unanswered[attempt]&.revoked = true }
 
-    # Yields the attempts whose reports were answered. It does not return.
-    def run
+    # Yields the attempts whose reports were answered, from any thread. It does not return.
+    def run(&done)
       loop do
         batch = [@queue.pop]
         batch << @queue.pop until @queue.empty? || batch.sum { |entry| entry.report.bytesize } > BATCH_BYTES
         batch.group_by { |entry| entry.attempt.session }.each do |session, some|
-          if post(session, some.map(&:report), retry_for: QUIET_SECONDS)
-            some.each { |entry| @undelivered.push(entry) }
-          else
-            yield answered(some)
-          end
+          next done.call(answered(some)) if deliver_together(session, some)
+
+          some.each { |entry| entry.thread = deliver_apart(entry, done) }
         end
       end
-    end
-
-    # Like run, for the reports whose first request has failed. A job whose report is dropped runs
-    # again, so this outlasts a proxy that rejects everything.
-    def redeliver
-      loop do
-        entry = @undelivered.pop
-        next yield answered([entry]) if deliver(entry)
-
-        @undelivered.push(entry)
-        sleep [0.5 / @undelivered.size, 0.02].max
-      end
+    ensure
+      @lock.synchronize { @unanswered.values }.each { |entry| entry.thread&.kill }
     end
 
     # Names the jobs whose reports a shutdown abandons.
@@ -84,55 +74,90 @@ module Fanfold
       @lock.synchronize { attempts.each { |attempt| @unanswered.delete(attempt) } }
     end
 
-    # Returns whether a node has answered the report, or the failure that replaces it.
-    def deliver(entry)
-      session = entry.attempt.session
-      entry.report = release_of(entry.attempt) if entry.revoked
-      error = post(session, [entry.report])
-      confirmed = 0
-      others_pass = suspect?(error) && !post(session, [])
-      while others_pass && suspect?(error) && confirmed < CONFIRMATIONS
-        sleep 0.1
-        error = post(session, [entry.report])
-        confirmed += 1
+    def deliver_together(session, entries)
+      @connection.retrying(BATCH_SECONDS) { accepted?(session, entries.map(&:report)) }
+      true
+    rescue Error => e
+      e.code == "STALE"
+    end
+
+    # Returns the thread. Its error is raised by run.
+    def deliver_apart(entry, done)
+      runner = Thread.current
+      Thread.new do
+        deliver(entry)
+        done.call(answered([entry]))
+      rescue Exception => e # rubocop:disable Lint/RescueException
+        runner.raise(e)
       end
-      return true unless error
+    end
 
-      blamed = error.status == 413 || (others_pass && suspect?(error))
-      return true if blamed && replace(entry, error)
+    # A job whose report is dropped runs again, so this outlasts a proxy that rejects everything.
+    def deliver(entry)
+      attempt = entry.attempt
+      quiet_until = Fanfold.now + QUIET_SECONDS
+      loop do
+        report = entry.revoked ? release_of(attempt) : entry.report
+        error, blamed = examine(attempt.session, report)
+        break if !error || (blamed && replace(attempt, report, error))
 
-      warn_of(entry.attempt, error)
-      false
+        warn_of(attempt, error) if !error.transient? || Fanfold.now > quiet_until
+        sleep 0.5
+      end
+    end
+
+    # Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
+    def examine(session, report)
+      error = post(session, [report])
+      return [error, true] if error&.code == "TOO_LARGE"
+      return [error, false] unless suspect?(error) && CONFIRMATIONS.times.none? { post(session, []) }
+
+      CONFIRMATIONS.times do
+        sleep 0.1
+        error = post(session, [report])
+        return [error, false] unless suspect?(error)
+      end
+      [error, true]
     end
 
     # Whether the report's content may have caused the error. What looks like a node's rejection needs
     # the same confirmation, because a proxy can send it too.
     def suspect?(error)
-      return false if error.nil? || error.transient? || error.status == 413
+      return false if error.nil? || error.transient?
 
       CONTENT_STATUSES.include?(error.status) || !Connection.from_proxy?(error)
     end
 
     # Fails a job whose report cannot be delivered, and returns whether a node has answered. Work that
-    # has a result is not repeated.
-    def replace(entry, error)
-      attempt = entry.attempt
-      permanent = JSON.parse(entry.report, max_nesting: false).key?("result")
-      message = "the report was rejected: #{Fanfold.text(error.message)}"
-      failure = JSON.generate({ lease: attempt.lease, error: { message:, permanent: } })
-      accepted = accepted?(attempt.session, [failure])
-      Fanfold.log("the attempt of job #{attempt.job} counts as failed, because #{message}") if accepted
+    # has a result or a permanent error is not repeated.
+    def replace(attempt, report, error)
+      outcome = JSON.parse(report, max_nesting: false)
+      permanent = outcome.key?("result") || outcome.dig("error", "permanent") == true
+      # A proxy that filters content may reject its own error page too.
+      reason = Connection.from_proxy?(error) ? "HTTP #{error.status}" : Fanfold.text(error.message)
+      failure = { lease: attempt.lease, error: { message: "the report was rejected: #{reason}", permanent: } }
+      if limited { accepted?(attempt.session, [JSON.generate(failure)]) }
+        Fanfold.log("the attempt of job #{attempt.job} counts as failed, because the report was rejected: " \
+                    "#{Fanfold.text(error.message)}")
+      end
       true
     rescue Error => e
       e.code == "STALE"
     end
 
     # Returns the error with which the request was rejected, unless its session has ended.
-    def post(session, reports, retry_for: 0)
-      @connection.retrying(retry_for) { accepted?(session, reports) }
+    def post(session, reports)
+      limited { accepted?(session, reports) }
       nil
     rescue Error => e
       e unless e.code == "STALE"
+    end
+
+    def limited
+      entered = @requests.push(nil)
+      yield
+    ensure
+      @requests.pop if entered
     end
 
     # Makes one try, and returns whether the cluster has accepted all the reports.
@@ -146,9 +171,9 @@ module Fanfold
 
     # Without this warning, the job would seem to hang in its handler.
     def warn_of(attempt, error)
-      return if Fanfold.now < @next_warning
+      due = @lock.synchronize { @next_warning = Fanfold.now + WARNING_SECONDS if Fanfold.now >= @next_warning }
+      return unless due
 
-      @next_warning = Fanfold.now + WARNING_SECONDS
       Fanfold.log("the outcome of job #{attempt.job} is not reported yet; the worker keeps trying: #{error.message}")
     end
   end

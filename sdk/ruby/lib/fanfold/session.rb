@@ -29,9 +29,10 @@ module Fanfold
       @id = response["session"]
       @renewed = sent
       @outage = false
+      @rejected_since = nil
       response
     rescue Error => e
-      raise unless e.transient? || Connection.from_proxy?(e)
+      raise unless e.transient? || Connection.from_proxy?(e) || brief_rejection?
 
       Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
       @outage = true
@@ -69,6 +70,12 @@ module Fanfold
     end
 
     private
+
+    # A proxy's error can look like a node's, so a worker that has been accepted waits for one lease.
+    def brief_rejection?
+      @rejected_since ||= Fanfold.now
+      !id.nil? && Fanfold.now - @rejected_since < @lease
+    end
 
     def log_loss
       Fanfold.log("the worker has lost its lease of #{@lease} s after #{(Fanfold.now - @renewed).round} s without " \

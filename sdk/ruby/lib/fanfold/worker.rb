@@ -47,7 +47,6 @@ module Fanfold
     def run
       @concurrency.times { background { work } }
       @helpers = [background { @reporter.run { |done| forget(done) } }, background { watch }, background { drain }]
-      @helpers << background { @reporter.redeliver { |done| forget(done) } }
       @helpers << background { send_progress }
       @helpers << background { adapt } if @hello[:slots].zero?
       poll until @stopping_since && (held.empty? || stopping_for > @drain)
@@ -57,6 +56,9 @@ module Fanfold
       @session.tell(kept ? :stopped : :close)
       lingering = background { linger } if kept
       nil
+    rescue Error
+      @reporter.warn_of_unanswered
+      raise
     ensure
       finish unless lingering
     end
