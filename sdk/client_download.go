@@ -12,20 +12,21 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
-// read streams a stored value into w. Values are immutable, so a broken stream is restarted and the
-// bytes already written are skipped.
+// read streams a stored value into w. A broken stream is restarted, and the bytes already written are
+// skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
-	d := download{client: c, what: what, out: wire.Download{To: w}, resumedAt: -1}
-	if _, has := ctx.Deadline(); has && !what.Partial {
-		d.stallTimeout = defaultTimeout
-	}
+	_, hasDeadline := ctx.Deadline()
 	ctx, progress, stop := untilStalled(ctx)
 	defer stop()
-	d.progress = progress
+	d := download{
+		client: c, what: what, out: wire.Download{To: w}, began: time.Now(), progress: progress,
+		restartsStalls: hasDeadline && !what.Partial,
+	}
 	err := c.retry(ctx, downloadCall, d.try)
 	if d.failed != nil {
 		return d.failed
@@ -47,53 +48,49 @@ func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()
 
 // download is the state of one read, across its streams.
 type download struct {
-	client    *Client
-	what      *apiv1.ReadValueRequest
-	out       wire.Download
-	progress  func()
-	resumedAt int   // the bytes that were written when the current stream began
-	failed    error // ends the call without a retry
-	// stallTimeout ends a stream that delivers nothing, so that it is restarted before a distant
-	// deadline. Keep-alive messages show a stall sooner, but a proxy may strip the header that
-	// offers them. It is 0 if untilStalled applies, or if the value cannot be resumed.
-	stallTimeout time.Duration
+	client   *Client
+	what     *apiv1.ReadValueRequest
+	out      wire.Download
+	began    time.Time
+	progress func()
+	// restartsStalls keeps a stream that delivers nothing from lasting until a distant deadline.
+	// Keep-alive messages show a stall sooner, but a proxy may strip the header that offers them.
+	restartsStalls bool
+	// The bytes of the current response, and of the longest before it.
+	arrived, longest int
+	hasAdvanced      bool  // the previous stream was the longest so far
+	failed           error // ends the call without a retry
 }
 
 // try reads the value from one stream.
 func (d *download) try(ctx context.Context, api apiv1connect.FanfoldClient) error {
-	began := time.Now()
+	d.hasAdvanced = d.arrived > d.longest
+	d.longest = max(d.longest, d.arrived)
+	d.arrived = 0
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil) // ends the stream on an early return
-	err := d.copy(ctx, api, cancel)
+	watch := func() func(int) { return d.watch(cancel) }
+	err := d.copy(conn.Downloading(ctx, watch), api)
 	if stall := context.Cause(ctx); err != nil && errors.Is(stall, wire.ErrSilent) {
-		d.stallTimeout *= 2 // so that a message on a very slow link arrives in the end
-		d.client.noteRetriedTransfer(downloadCall.transfer, began, stall)
+		d.client.noteRetriedTransfer(downloadCall.transfer, d.began, stall)
 		return stall
 	}
 	return err
 }
 
-func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient, abort context.CancelCauseFunc) error {
-	stopTimer := d.startTimer(abort)
-	defer func() { stopTimer() }()
+func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) error {
 	stream, err := api.ReadValue(ctx, connect.NewRequest(d.what))
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
 	d.out.Restart()
-	// Repeated bytes count as progress, unless the stream keeps breaking at the same place.
-	hasAdvanced := d.out.Written > d.resumedAt
-	d.resumedAt = d.out.Written
+	size := 0
 	for stream.Receive() {
-		stopTimer() // a slow writer is no stall
+		size += len(stream.Msg().Data)
 		if _, d.failed = d.out.Write(stream.Msg().Data); d.failed != nil {
 			return nil
 		}
-		if hasAdvanced || d.out.Written > d.resumedAt {
-			d.progress()
-		}
-		stopTimer = d.startTimer(abort)
 	}
 	if d.what.Partial && d.out.Written > 0 { // cannot resume: results may have been inserted since
 		if d.failed = stream.Err(); d.failed != nil && context.Cause(ctx) == context.DeadlineExceeded {
@@ -101,16 +98,29 @@ func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient, abo
 		}
 		return nil
 	}
+	if stream.Err() == nil && size < d.out.Written {
+		d.failed = errors.New("the value has become shorter during its download: read it again")
+	}
 	return stream.Err()
 }
 
-// startTimer limits one wait for the next message to stallTimeout.
-func (d *download) startTimer(abort context.CancelCauseFunc) (stop func() bool) {
-	after := d.stallTimeout
-	if after == 0 {
-		return func() bool { return false }
+// watch is a conn.ReadWatcher. A restart repeats the whole download, so a stream that has taken long
+// is given as long again to recover.
+func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
+	if !d.restartsStalls {
+		return d.noteArrival
 	}
-	return timeout.AfterFunc(after, func() {
+	after := max(defaultTimeout, time.Since(d.began).Round(time.Second))
+	stop := timeout.AfterFunc(after, func() {
 		abort(fmt.Errorf("%w: no data has arrived for %v", wire.ErrSilent, after))
 	})
+	return func(int) { stop() }
+}
+
+// noteArrival counts repeated bytes as progress too, unless the stream keeps breaking at the same place.
+func (d *download) noteArrival(bytes int) {
+	d.arrived += bytes
+	if bytes > 0 && (d.hasAdvanced || d.arrived > d.longest) {
+		d.progress()
+	}
 }

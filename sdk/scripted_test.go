@@ -35,7 +35,8 @@ type scripted struct {
 	keepsAlive bool // it promises keep-alive messages on the streams of await
 	work       func(ctx context.Context, s *workStream) error
 	call       func(method string, msg any) (any, error)
-	transfer   func() error // fails an upload or a download; may be nil
+	transfer   func() error             // fails an upload or a download; may be nil
+	value      func(*valueStream) error // serves a download in place of the ten digits; may be nil
 
 	mu    sync.Mutex
 	blobs map[string][]byte
@@ -136,6 +137,9 @@ func (s *scripted) transferError() error {
 func (s *scripted) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
 	if err := s.transferError(); err != nil {
 		return err
+	}
+	if s.value != nil {
+		return s.value(stream)
 	}
 	for i := range 10 {
 		if _, err := s.call("ReadValue", i); err != nil {

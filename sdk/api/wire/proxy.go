@@ -73,7 +73,7 @@ type watchedBody struct {
 
 // maxWatchedRead limits one read, because that of a chunked body waits until its buffer is full. A
 // large message on a slow link would otherwise count as silence.
-const maxWatchedRead = 32 << 10
+const maxWatchedRead = 4 << 10
 
 func (b *watchedBody) Read(p []byte) (int, error) {
 	if b.onSilence != nil {

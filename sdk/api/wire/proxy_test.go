@@ -13,7 +13,7 @@ import (
 type slowChunk struct{ request *http.Request }
 
 func (c slowChunk) Read(p []byte) (int, error) {
-	const bytesPerSecond = 20_000
+	const bytesPerSecond = 2000
 	select {
 	case <-time.After(time.Duration(len(p)) * time.Second / bytesPerSecond):
 		return len(p), nil

@@ -3,6 +3,8 @@ package wire
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"errors"
+	"hash/crc32"
 	"io"
 	"slices"
 )
@@ -36,8 +38,9 @@ func Upload(value []byte, put func(id []byte, index uint32, chunk []byte) error)
 }
 
 // Download assembles a stored value from ReadValue streams that may break. Each stream starts at
-// the beginning of the value, so Download skips what earlier streams have delivered. That is
-// correct only if the value is immutable, which partial results are not.
+// the beginning of the value, so Download skips what earlier streams have delivered. Write fails if
+// those bytes differ, as after a job's input was changed. The caller must check that the last stream
+// was at least as long as Written.
 type Download struct {
 	// To receives each byte of the value once.
 	To io.Writer
@@ -45,22 +48,33 @@ type Download struct {
 	Written int
 
 	skip int // bytes that the current stream has yet to repeat
+	// The checksums of what To has received, and of what the current stream has repeated.
+	writtenSum, repeatedSum uint32
 }
 
 // Restart must be called before the first Write of each new stream.
-func (d *Download) Restart() { d.skip = d.Written }
+func (d *Download) Restart() {
+	d.skip = d.Written
+	d.repeatedSum = 0
+}
 
 // Write takes the next bytes of the current stream. It calls To only if some of them are new.
 func (d *Download) Write(data []byte) (int, error) {
 	skipped := min(d.skip, len(data))
 	d.skip -= skipped
+	d.repeatedSum = crc32.Update(d.repeatedSum, crc32.IEEETable, data[:skipped])
+	if skipped > 0 && d.skip == 0 && d.repeatedSum != d.writtenSum {
+		return 0, errors.New("the value has changed during its download: read it again")
+	}
 	if skipped == len(data) {
 		return skipped, nil
 	}
-	if n, err := d.To.Write(data[skipped:]); err != nil {
-		d.Written += n
-		return skipped + n, err
+	fresh := data[skipped:]
+	n, err := d.To.Write(fresh)
+	if err == nil {
+		n = len(fresh)
 	}
-	d.Written += len(data) - skipped
-	return len(data), nil
+	d.Written += n
+	d.writtenSum = crc32.Update(d.writtenSum, crc32.IEEETable, fresh[:n])
+	return skipped + n, err
 }

@@ -205,6 +205,14 @@ type requester struct {
 
 // Do implements connect.HTTPClient.
 func (c requester) Do(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, apiv1connect.FanfoldReadValueProcedure) {
+		return c.download(r)
+	}
+	return c.route(r)
+}
+
+// route sends a request in the way that suits the path to the node.
+func (c requester) route(r *http.Request) (*http.Response, error) {
 	router := c.router
 	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
 	if is(apiv1connect.FanfoldClusterStatusProcedure) {

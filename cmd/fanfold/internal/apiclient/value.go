@@ -52,21 +52,28 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 }
 
 // ReadValue writes a stored JSON document to w. If the stream breaks, it is reopened and the bytes
-// already written are skipped, which is safe because stored values are immutable.
+// already written are skipped, unless the value has changed.
 func (c *Client) ReadValue(ctx context.Context, w io.Writer, request *apiv1.ReadValueRequest) error {
 	download := wire.Download{To: w}
 	resumed := false
-	return Stream(ctx, c,
+	received := 0 // in the current stream
+	err := Stream(ctx, c,
 		func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
 			download.Restart()
 			resumed = download.Written > 0
+			received = 0
 			return api.ReadValue(ctx, connect.NewRequest(request))
 		},
 		func(message *apiv1.ReadValueResponse) error {
 			if request.GetPartial() && resumed {
 				return errors.New("the connection was interrupted, and the partial results may have changed: run the command again")
 			}
+			received += len(message.GetData())
 			_, err := download.Write(message.GetData())
 			return err
 		})
+	if err == nil && received < download.Written {
+		return errors.New("the value has become shorter during its download: read it again")
+	}
+	return err
 }
