@@ -707,8 +707,6 @@ internal sealed class Worker(
         internal TaskCompletionSource<object> Report { get; } = new();
         // A release would start a second copy of an exclusive job, and fail an at-most-once job.
         internal bool KeepsLease => Task.Exclusive || Task.AtMostOnce;
-        // The cluster no longer wants the outcome, so a release can replace a report that does not pass.
-        internal volatile bool Revoked;
     }
 
     private const string HeartbeatPath = "/v1/worker/heartbeat";
@@ -840,11 +838,7 @@ internal sealed class Worker(
         session = polled.Session;
         Volatile.Write(ref leaseUntil, sent + LeaseMs);
         var reason = opened ? StopReason.Lost : StopReason.Canceled;
-        foreach (var running in polled.Cancel.Select(held.GetValueOrDefault).OfType<Running>())
-        {
-            running.Revoked = true;
-            running.Context.Stop(reason);
-        }
+        foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(reason);
         foreach (var task in polled.Tasks) Start(polled.Session, task);
         if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) nodes.Send(HeartbeatPath, Heartbeat("drain"));
     }
@@ -916,38 +910,42 @@ internal sealed class Worker(
     private async Task ReportAsync(string of, Running running)
     {
         var report = await running.Report.Task;
-        while (await ExamineAsync(of, report) is ({ } error, var blamed))
+        while (await ExamineAsync(of, running.Context, report) is ({ } error, var blamed))
         {
             if (blamed && await ReplaceAsync(of, running.Task, report, error)) break;
             WarnOfUnsentReport(running.Task, error);
             await Task.Delay(500);
-            if (running.Revoked) report = new { running.Task.Lease, release = true };
         }
         held.TryRemove(running.Task.Lease, out _);
     }
 
     // Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
-    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, object report)
+    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, JobContext job, object report)
     {
         var (_, error) = await PostAsync(of, [report]);
         if (error is not FanfoldException { Code: not "TOO_LARGE" }) return (error, true);
-        if (!IsSuspect(error)) return (error, false);
+        if (!IsSuspect(job, error)) return (error, false);
         for (var i = 0; i < Confirmations; i++)
         {
             if (await PostAsync(of, []) is { Error: not null }) return (error, false);
         }
-        for (var i = 0; i < Confirmations && IsSuspect(error); i++)
+        for (var i = 0; i < Confirmations && IsSuspect(job, error); i++)
         {
             await Task.Delay(100);
             (_, error) = await PostAsync(of, [report]);
         }
-        return (error, IsSuspect(error));
+        return (error, IsSuspect(job, error));
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
     // What looks like a node's rejection needs the same confirmation, because a proxy can send it too.
-    private static bool IsSuspect(Exception? error) => error is FanfoldException { Transient: false } and
-        ({ Status: 400 or 403 or 406 or 413 } or { FromProxy: false });
+    // A proxy's 200 is no rejection, so the report is held for as long as its attempt may last.
+    private static bool IsSuspect(JobContext job, Exception? error) => error switch
+    {
+        FanfoldException { Status: 200 } => job.Stopped != StopReason.None,
+        FanfoldException { Transient: false } e => e.Status is 400 or 403 or 406 or 413 || !e.FromProxy,
+        _ => false,
+    };
 
     // Fails a job whose report cannot be delivered, and returns whether a node has answered. Work that
     // has a result or a permanent error is not repeated.
@@ -973,7 +971,7 @@ internal sealed class Worker(
             var response = await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
             return Connection.Member(response, "rejected") is { ValueKind: JsonValueKind.Array } rejected
                 ? (rejected.GetArrayLength() == 0, null)
-                : (false, new FanfoldException("HTTP", "the response is not from a node"));
+                : (false, new FanfoldException("HTTP", "the response is not from a node") { Status = 200 });
         }
         catch (Exception e)
         {

@@ -101,19 +101,19 @@ internal static class WorkerTests
 
     public static async Task AReportThatNeverArrivesIsHeldUntilItsJobIsCanceled(App app)
     {
-        var released = false;
+        var replaced = false;
         await using var proxy = await StartProxy(app, report =>
         {
-            released |= report.Contains("release");
+            replaced |= report.Contains("could not be reported");
             return report.Contains("swallowed") ? 200 : null;
         });
         var type = app.Handle(new JobType<string>("echo"), text => text);
         await app.StartAsync();
         var id = await app.Jobs.EnqueueAsync(type, "swallowed");
         await Check.Eventually(() => app.Logged.Any(line => line.Contains("is not reported yet")));
-        Check.Equal(false, released);
+        Check.Equal(false, replaced);
         await app.Jobs.CancelAsync(id);
-        await Check.Eventually(() => released);
+        await Check.Eventually(() => replaced);
     }
 
     public static async Task AnAttemptCountsAsFailedOnlyIfANodeHasAcceptedThat(App app)

@@ -100,9 +100,9 @@ class WorkerTest < FanfoldTest
 
   def test_a_report_that_never_arrives_is_held_until_its_job_is_canceled_and_delays_no_other
     use_own_namespace
-    released = false
+    replaced = false
     reject = lambda do |body|
-      released ||= body.include?("release")
+      replaced ||= body.include?("was rejected")
       200 if body.include?("swallowed")
     end
     behind_proxy(reject) do |via|
@@ -110,12 +110,28 @@ class WorkerTest < FanfoldTest
         id = client.submit("t", "swallowed")
         eventually { @log.string.include?("not reported yet") }
         assert_equal "next", client.result(client.submit("t", "next"))
-        refute released
+        refute replaced
         client.cancel(id)
-        eventually { released }
+        eventually { replaced }
       end
     end
     refute_match "counts as failed", @log.string
+  end
+
+  # The cluster tells the worker to stop an attempt at its timeout, but still accepts a result.
+  def test_a_result_outlasts_an_outage_beyond_its_timeout
+    use_own_namespace
+    runs = 0
+    polls = 0
+    reject = lambda do |body|
+      polls += 1 if body.match?(/"running":\["/)
+      404 if body.include?("reports") && polls < 4
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { runs += 1 } }, via:) do
+        assert_equal 1, client.result(client.submit("t", timeout: 0.5))
+      end
+    end
   end
 
   # The proxy holds the third request for each report until the other reports have got that far.

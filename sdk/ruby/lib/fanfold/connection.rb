@@ -98,7 +98,8 @@ module Fanfold
       raise
     rescue *NETWORK_ERRORS => e
       leave(node)
-      raise Error.new(http ? "OUTCOME_UNKNOWN" : "UNAVAILABLE", "#{node}: #{Fanfold.text(e.message)[0, 500]}")
+      status = response&.code&.to_i if e.is_a?(JSON::ParserError) # such as a proxy's page
+      raise Error.new(http ? "OUTCOME_UNKNOWN" : "UNAVAILABLE", "#{node}: #{Fanfold.text(e.message)[0, 500]}", status:)
     ensure
       http.finish if http && !kept
     end

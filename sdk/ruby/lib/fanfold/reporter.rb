@@ -17,7 +17,7 @@ module Fanfold
     WARNING_SECONDS = 60
     MAX_NAMED = 20
 
-    Entry = Struct.new(:attempt, :report, :revoked, :thread)
+    Entry = Struct.new(:attempt, :report, :thread)
 
     def initialize(connection, namespace)
       @connection = connection
@@ -35,11 +35,6 @@ module Fanfold
         @queue.push(@unanswered[attempt] = Entry.new(attempt, report)) unless @unanswered.key?(attempt)
       end
     end
-
-    def release(attempt) = add(attempt, release_of(attempt))
-
-    # The cluster no longer wants this attempt's outcome, so a release can replace a report that does not pass.
-    def revoke(attempt) = @lock.synchronize { @unanswered[attempt]&.revoked = true }
 
     # Yields the attempts whose reports were answered, from any thread. It does not return.
     def run(&done)
@@ -67,8 +62,6 @@ module Fanfold
 
     private
 
-    def release_of(attempt) = JSON.generate({ lease: attempt.lease, release: true })
-
     def answered(entries)
       attempts = entries.map(&:attempt)
       @lock.synchronize { attempts.each { |attempt| @unanswered.delete(attempt) } }
@@ -85,7 +78,7 @@ module Fanfold
     def deliver_apart(entry, done)
       runner = Thread.current
       Thread.new do
-        deliver(entry)
+        deliver(entry.attempt, entry.report)
         done.call(answered([entry]))
       rescue Exception => e # rubocop:disable Lint/RescueException
         runner.raise(e)
@@ -93,12 +86,10 @@ module Fanfold
     end
 
     # A job whose report is dropped runs again, so this outlasts a proxy that rejects everything.
-    def deliver(entry)
-      attempt = entry.attempt
+    def deliver(attempt, report)
       quiet_until = Fanfold.now + QUIET_SECONDS
       loop do
-        report = entry.revoked ? release_of(attempt) : entry.report
-        error, blamed = examine(attempt.session, report)
+        error, blamed = examine(attempt, report)
         break if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error) if !error.transient? || Fanfold.now > quiet_until
@@ -107,22 +98,25 @@ module Fanfold
     end
 
     # Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
-    def examine(session, report)
+    def examine(attempt, report)
+      session = attempt.session
       error = post(session, [report])
       return [error, true] if error&.code == "TOO_LARGE"
-      return [error, false] unless suspect?(error) && CONFIRMATIONS.times.none? { post(session, []) }
+      return [error, false] unless suspect?(attempt, error) && CONFIRMATIONS.times.none? { post(session, []) }
 
       CONFIRMATIONS.times do
         sleep 0.1
         error = post(session, [report])
-        return [error, false] unless suspect?(error)
+        return [error, false] unless suspect?(attempt, error)
       end
       [error, true]
     end
 
     # Whether the report's content may have caused the error. What looks like a node's rejection needs
-    # the same confirmation, because a proxy can send it too.
-    def suspect?(error)
+    # the same confirmation, because a proxy can send it too. A proxy's 200 is no rejection, so the
+    # report is held for as long as its attempt may last.
+    def suspect?(attempt, error)
+      return !attempt.stopped.nil? if error&.status == 200
       return false if error.nil? || error.transient?
 
       CONTENT_STATUSES.include?(error.status) || !Connection.from_proxy?(error)

@@ -96,10 +96,7 @@ module Fanfold
       reason = @session.id == previous ? :canceled : :lost
       draining = -> { @quiet }
       @lock.synchronize do
-        response["cancel"].filter_map { |lease| @held[lease] }.each do |attempt|
-          attempt.stop(reason)
-          @reporter.revoke(attempt)
-        end
+        response["cancel"].each { |lease| @held[lease]&.stop(reason) }
         response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session.id, draining)) }
       end
     end
@@ -117,12 +114,14 @@ module Fanfold
       end
     end
 
+    def release(attempt) = @reporter.add(attempt, JSON.generate({ lease: attempt.lease, release: true }))
+
     def release_waiting
       @prefetch.pause
       @waiting.size.times do
         attempt = @waiting.pop(true)
         # An at-most-once job is never prefetched, but can wait behind the jobs of a lost session.
-        attempt.at_most_once? ? @waiting.push(attempt) : @reporter.release(attempt)
+        attempt.at_most_once? ? @waiting.push(attempt) : release(attempt)
       end
     rescue ThreadError
       nil # none is left
@@ -171,7 +170,7 @@ module Fanfold
       release_waiting
       held.select { |attempt| attempt.waiting_for.zero? }.each do |attempt|
         attempt.stop(:shutdown)
-        @reporter.release(attempt) unless keeps_lease?(attempt)
+        release(attempt) unless keeps_lease?(attempt)
       end
       deadline = Fanfold.now + RELEASE_WAIT
       sleep 0.02 until held.all? { |attempt| keeps_lease?(attempt) } || Fanfold.now > deadline
