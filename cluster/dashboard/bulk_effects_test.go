@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,6 +101,41 @@ func TestBulk_DoesNothingIfThereIsANewKindOfConsequence(t *testing.T) {
 			if (len(n.done) > 0) != c.acts || (err == nil) != c.acts {
 				t.Errorf("%s, with the rows %v: it has canceled %v: %v", name, selected, n.done, err)
 			}
+		}
+	}
+}
+
+// parentNode has failed jobs, of which a retry of "parent" resumes "attached", but not "detached".
+type parentNode struct{ submitterNode }
+
+func (*parentNode) GetJob(
+	_ context.Context, r *connect.Request[apiv1.GetJobRequest],
+) (*connect.Response[apiv1.GetJobResponse], error) {
+	j := &apiv1.JobStatus{Id: r.Msg.GetId(), State: "FAILURE"}
+	if j.Id != "parent" {
+		j.PartOf = "parent"
+	}
+	return answer(&apiv1.GetJobResponse{Job: j})
+}
+
+func (*parentNode) PreviewBulk(
+	_ context.Context, r *connect.Request[apiv1.PreviewBulkRequest],
+) (*connect.Response[apiv1.PreviewBulkResponse], error) {
+	ids := r.Msg.GetJobs()
+	counted := uint64(len(ids))
+	if slices.Contains(ids, "parent") && slices.Contains(ids, "attached") {
+		counted--
+	}
+	return answer(&apiv1.PreviewBulkResponse{Workflows: []*apiv1.BulkCount{{Jobs: counted}}})
+}
+
+func TestBulk_LeavesASelectedChildToTheRetryOfItsParent(t *testing.T) {
+	d := &dashboard{api: new(parentNode)}
+	for rows, want := range map[string]string{"attached detached parent": "detached parent", "attached": "attached"} {
+		v := &bulkView{Do: "retry"}
+		err := d.selected(t.Context(), v, strings.Fields(rows))
+		if err != nil || strings.Join(v.IDs, " ") != want || v.Jobs != uint64(len(v.IDs)) || v.Skipped != 0 {
+			t.Errorf("of %s, it retries %d jobs, %v, and skips %d: %v", rows, v.Jobs, v.IDs, v.Skipped, err)
 		}
 	}
 }

@@ -53,7 +53,8 @@ func (w *effectsWalk) noteCompensation(c *job.Job) {
 		return
 	}
 	if r := job.ReadCompensation(w.v.Disk, c.ID).MayRetry(c.ID); r != nil {
-		w.blocked.add(maxEffectsNamed, "this retry cannot resume a child job, because "+wording.Text(r.Message))
+		const warning = "this retry cannot resume a child job yet, and may repeat effects of that job once it can: "
+		w.blocked.add(maxEffectsNamed, warning+wording.Text(r.Message))
 	}
 }
 
@@ -68,7 +69,7 @@ func (v View) walkLaterRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWal
 // after its compensation, so advice that is given earlier has to assume that outcome.
 func (w *effectsWalk) historyAtRetry(j *job.Job) []dag.StepHistory {
 	history := w.family.History(j)
-	if mayAnticipate := w.anticipates || j.ID != w.asked; !mayAnticipate || !job.AwaitsCompensation(w.v.Disk, j.ID) {
+	if !w.anticipates || j.ID != w.asked {
 		return history
 	}
 	history = slices.Clone(history)

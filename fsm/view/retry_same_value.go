@@ -142,7 +142,7 @@ func (v View) evaluator(j *job.Job) string {
 	return "step " + v.taskError(j.Plan.Graph, j.FailedAt).Step
 }
 
-// failedInLoop reports whether a failed job could not evaluate the condition of its continue-as-new.
+// failedInLoop reports whether the condition of its continue-as-new has failed a job.
 func (v View) failedInLoop(j *job.Job) bool {
 	failure := v.taskError(j.Plan.Graph, j.FailedAt)
 	return failure != nil && failure.Err.GetType() == badAgain

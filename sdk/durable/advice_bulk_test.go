@@ -64,13 +64,60 @@ func TestAdvice_SaysThatADetachedChildAwaitsItsCompensation(t *testing.T) {
 		wantFailure(w, job)
 		time.Sleep(time.Second)
 		plan := ask(w, apiv1connect.FanfoldClient.PreviewRerun, &apiv1.PreviewRerunRequest{Id: job.ID()})
-		w.wantMention("the dry run", plan.Warnings, "is stuck: retry its compensation job", "step mail of job")
+		w.wantMention("the dry run", plan.Warnings, "is stuck: retry its compensation job", "may repeat")
 		if strings.Contains(plan.String(), "KEEP") {
 			w.Errorf("the dry run keeps steps of the child: %v", plan)
 		}
 		if effects := w.previewBulkRetry("parent").GetEffects().GetEffects(); len(effects) > 0 {
 			w.Errorf("the bulk dry run has the effects %v", effects)
 		}
+	})
+}
+
+// A bulk operation waits for the key, where the retry of one job would be rejected.
+func TestAdvice_CountsAJobThatABulkRetryWaitsFor(t *testing.T) {
+	inWorld(t, func(w *world) {
+		failing := true
+		run := sdk.NewTask("run", func(ctx context.Context, _ string) (int, error) {
+			if failing {
+				return 0, sdk.Permanent(errDeclined)
+			}
+			<-ctx.Done()
+			return 0, ctx.Err()
+		})
+		sync := sdk.NewWorkflow("sync", func(in sdk.Ref[string]) sdk.Ref[int] { return sdk.Then(in, run) })
+		w.serve(sync)
+		older := submit(w, sync, "", sdk.KeepLatest("k"))
+		wantFailure(w, older)
+		wantFailure(w, submit(w, sync, "", sdk.KeepLatest("k")))
+		failing = false
+		w.must(w.Client().Retry(w.ctx, older.ID()))
+		if bulk := w.previewBulkRetry("sync"); bulk.Rejected != 0 || len(bulk.Workflows) != 1 {
+			w.Errorf("the bulk dry run is %v", bulk)
+		}
+		w.must(older.Cancel(w.ctx, ""))
+	})
+}
+
+func TestAdvice_ShowsTheWarningOfAJobThatWillRun(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.compensated("paid", nil)
+		letter := w.task("letter")
+		saga := sdk.NewWorkflow("saga", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return declinedAfter(sdk.Then(sdk.Then(in, charge), letter))
+		})
+		order := w.stuckOrder()
+		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return sdk.ThenJob(in, order, sdk.Detached())
+		})
+		w.serve(saga, parent)
+		wantFailure(w, submit(w, saga, ""))
+		wantFailure(w, submit(w, parent, ""))
+		time.Sleep(time.Second)
+		bulk := ask(w, apiv1connect.FanfoldClient.PreviewBulk, &apiv1.PreviewBulkRequest{
+			Operation: &apiv1.BulkOperation{Action: "RETRY", All: true},
+		})
+		w.wantMention("the bulk dry run", bulk.LastWarning, "step letter")
 	})
 }
 

@@ -33,7 +33,6 @@ const (
 // effects finds the consequences of an action, for one page of a preview.
 type effects struct {
 	*Selection
-	view   *fsm.View
 	res    *apiv1.BulkEffects
 	counts map[effectKey]*apiv1.BulkCount
 
@@ -64,9 +63,9 @@ type sample struct {
 }
 
 // newEffects continues from the field counted of the previous page, which finish has written.
-func newEffects(s *Selection, v *fsm.View, carried []byte) (*effects, error) {
+func newEffects(s *Selection, carried []byte) (*effects, error) {
 	e := &effects{
-		Selection: s, view: v, res: new(apiv1.BulkEffects), counts: map[effectKey]*apiv1.BulkCount{},
+		Selection: s, res: new(apiv1.BulkEffects), counts: map[effectKey]*apiv1.BulkCount{},
 		samples: map[effectKey]*sample{}, counted: map[fsm.JobID]bool{},
 	}
 	if len(carried) == 0 {
@@ -254,8 +253,7 @@ func (e *effects) retryBelow(c fsm.Candidate, s share) {
 	e.eachChild(c, s, func(child fsm.Candidate, s share, detached bool) {
 		lacksResult := child.State() != fsm.JobSuccess || child.Compensated()
 		hasOwnTurn := detached && e.selects(child)
-		isRejected := detached && child.State() != fsm.JobSuccess && e.view.MayRetry(child.ID) != nil
-		if child.State().Ended() && lacksResult && !hasOwnTurn && !isRejected {
+		if child.State().Ended() && lacksResult && !hasOwnTurn && !awaitsCompensation(child) {
 			e.note(glance.JobReached, child, s)
 			e.retryBelow(child, s)
 		}

@@ -18,6 +18,7 @@ const maxNamedJobs = 1000
 // page collects one response of a preview.
 type page struct {
 	*Selection
+	view      *fsm.View
 	res       *apiv1.PreviewBulkResponse
 	counts    map[string]*apiv1.BulkCount
 	effects   *effects
@@ -40,9 +41,9 @@ func Preview(
 	s.countsSkipped = !q.GetOperation().GetFilter().GetWaiting() && !s.query.ReadsInputs()
 	p := page{
 		Selection: s, res: &apiv1.PreviewBulkResponse{Cutoff: s.cutoffMS}, counts: map[string]*apiv1.BulkCount{},
-		keepsKeys: m.Version() >= fsm.VersionCancelKeys,
+		view: v, keepsKeys: m.Version() >= fsm.VersionCancelKeys,
 	}
-	if p.effects, err = newEffects(s, v, q.GetCounted()); err != nil {
+	if p.effects, err = newEffects(s, q.GetCounted()); err != nil {
 		return nil, err
 	}
 	if s.named != nil {
@@ -120,8 +121,10 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 		p.res.LastRejection = selected.Rejection
 		return true
 	case p.Action == fsmpb.Bulk_RETRY && p.rejectsRetry(c):
-		// The operation may reach the job after the obstacle, such as a compensation, is gone.
-		p.warn(c, c.RetryWarning(nil))
+		// The operation may reach the job after its compensation has finished.
+		if warning := c.RetryWarning(nil); warning != "" {
+			p.warn(c, retrywarning.IfCompensated+warning)
+		}
 		return true
 	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
 		p.res.Rejected++
@@ -141,14 +144,25 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	return true
 }
 
-// rejectsRetry counts a job whose retry would be rejected now, and reports whether it has.
+// rejectsRetry counts a job whose compensation has not finished, and reports whether it has. Other
+// obstacles do not count, because the operation waits for some of them, such as a schedule's run.
 func (p page) rejectsRetry(c fsm.Candidate) bool {
-	r := p.effects.view.MayRetry(c.ID)
+	if !awaitsCompensation(c) {
+		return false
+	}
+	r := p.view.MayRetry(c.ID)
 	if r != nil {
 		p.res.Rejected++
 		p.res.LastRejection = wording.Text(r.Message)
 	}
 	return r != nil
+}
+
+// awaitsCompensation reports whether the compensation of a job is running or stuck. A job that was
+// retried since keeps its link to the earlier compensation job, which has succeeded.
+func awaitsCompensation(c fsm.Candidate) bool {
+	by, ok := c.CompensationJob()
+	return (ok && by.State() != fsm.JobSuccess) || c.OwedCompensation()
 }
 
 // warn counts a job unless its warning is "".

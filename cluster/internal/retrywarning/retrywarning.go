@@ -14,9 +14,12 @@ const (
 	maxOthers   = 10
 )
 
-// Pick returns the later warning, unless its retry only fails again and the earlier one does harm.
+// IfCompensated begins the TEXT for a job that is rejected until its compensation has finished.
+const IfCompensated = "once its compensation has finished, "
+
+// Pick returns the later warning, unless the earlier one weighs more.
 func Pick(earlier, later string) string {
-	if later == "" || (earlier != "" && isHarmless(later) && !isHarmless(earlier)) {
+	if later == "" || (earlier != "" && weight(later) < weight(earlier)) {
 		return earlier
 	}
 	return later
@@ -36,7 +39,7 @@ func Merge(earlier, later string) string {
 	text, kept := split(shown)
 	_, added := split(hidden)
 	others := slices.Concat([]string{jobOf(hidden)}, interleave(added, kept))
-	if isHarmless(hidden) { // and so are the others that it names
+	if weight(hidden) < weight(shown) { // the others that it names weigh no more
 		others = slices.Concat(kept, []string{jobOf(hidden)}, added)
 	}
 	return text + othersIntro + strings.Join(others[:min(len(others), maxOthers)], ", ")
@@ -68,8 +71,16 @@ func interleave(a, b []string) (both []string) {
 	return both
 }
 
-// isHarmless relies on the order of fsm.RetryEffects, which has this warning last.
-func isHarmless(warning string) bool {
+// weight orders the warnings by the harm that the operation does. It relies on the order of
+// fsm.RetryEffects, which has the lighter ones last.
+func weight(warning string) int {
+	const failsAgain, harmsLater, harms = 0, 1, 2
 	_, text, _ := strings.Cut(warning, ": ")
-	return strings.HasPrefix(text, "this retry keeps the value that ")
+	switch {
+	case strings.HasPrefix(text, "this retry keeps the value that "):
+		return failsAgain
+	case strings.HasPrefix(text, IfCompensated), strings.HasPrefix(text, "this retry cannot resume "):
+		return harmsLater
+	}
+	return harms
 }
