@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
-// read streams a stored value into w. A broken stream is restarted, and the bytes already written are
-// skipped.
+// read streams a stored value into w. A broken stream is restarted, and the bytes already written
+// are skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
 	_, hasDeadline := ctx.Deadline()
@@ -104,8 +104,8 @@ func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) err
 	return stream.Err()
 }
 
-// watch is a conn.ReadWatcher. A restart repeats the whole download, so a stream that has taken long
-// is given as long again to recover.
+// watch is a conn.ReadWatcher. A restart repeats the whole download, so a stream that has taken
+// long is given as long again to recover.
 func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
 	if !d.restartsStalls {
 		return d.noteArrival
@@ -117,7 +117,8 @@ func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
 	return func(int) { stop() }
 }
 
-// noteArrival counts repeated bytes as progress too, unless the stream keeps breaking at the same place.
+// noteArrival counts repeated bytes as progress too, unless the stream keeps breaking at the
+// same place.
 func (d *download) noteArrival(bytes int) {
 	d.arrived += bytes
 	if bytes > 0 && (d.hasAdvanced || d.arrived > d.longest) {

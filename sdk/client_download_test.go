@@ -114,8 +114,8 @@ func TestReadResult_HasTimeToRepeatWhatItHadBeforeABreak(t *testing.T) {
 	}
 }
 
-// slowLink delivers the bodies of responses at 5 KB/s. Like that of a chunked response, a read waits
-// until it has filled its buffer.
+// slowLink delivers the bodies of responses at 5 KB/s. Like that of a chunked response, a read
+// waits until it has filled its buffer.
 type slowLink struct{ http.Transport }
 
 func (l *slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -151,7 +151,9 @@ func TestReadResult_DoesNotTakeASlowMessageForAStall(t *testing.T) {
 			}})
 			link := &slowLink{http.Transport{DialContext: n.Dialer("client")}}
 			defer link.CloseIdleConnections()
-			c, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"a:1"}, HTTPClient: &http.Client{Transport: link}})
+			c, err := sdk.NewClient(sdk.ClientConfig{
+				Addresses: []string{"a:1"}, HTTPClient: &http.Client{Transport: link},
+			})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -39,8 +39,8 @@ func Upload(value []byte, put func(id []byte, index uint32, chunk []byte) error)
 
 // Download assembles a stored value from ReadValue streams that may break. Each stream starts at
 // the beginning of the value, so Download skips what earlier streams have delivered. Write fails if
-// those bytes differ, as after a job's input was changed. The caller must check that the last stream
-// was at least as long as Written.
+// those bytes differ, as after a job's input was changed. The caller must check that the last
+// stream was at least as long as Written.
 type Download struct {
 	// To receives each byte of the value once.
 	To io.Writer

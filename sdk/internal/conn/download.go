@@ -12,8 +12,8 @@ type ReadWatcher func() (done func(bytes int))
 
 type readWatcherKey struct{}
 
-// Downloading returns a context for a ReadValue stream whose progress is watched. Its messages would
-// not do for that, because one of them can take minutes on a slow link that many streams share.
+// Downloading returns a context for a ReadValue stream whose progress is watched. Its messages
+// would not do for that, because one can take minutes on a slow link that many streams share.
 func Downloading(ctx context.Context, watch ReadWatcher) context.Context {
 	return context.WithValue(ctx, readWatcherKey{}, watch)
 }
