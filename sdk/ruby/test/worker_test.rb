@@ -76,8 +76,8 @@ class WorkerTest < FanfoldTest
     runs = []
     results = [-> { Float::NAN }, -> { "x" * 9000 }, -> { "late" }, -> { raise Fanfold::Permanent, "blocked" }]
     polls = [404, 502, 200, nil, [403, "FORBIDDEN"]]
-    # Empty requests follow a 403. In the end, one of them passes in a long series of rejections.
-    reports = [502, [403, "FORBIDDEN"], [401, "UNAUTHENTICATED"], 413, nil, *([403] * 8)]
+    # An empty request follows each rejection. In the end, one passes in a long series of rejections.
+    reports = [502, 404, [401, "UNAUTHENTICATED"], nil, 413, [403, "FORBIDDEN"], nil, *([403] * 8)]
     reject = lambda do |body|
       next 413 if body.size > 9000
       next 403 if body.include?("blocked")
@@ -116,6 +116,32 @@ class WorkerTest < FanfoldTest
       end
     end
     refute_match "counts as failed", @log.string
+  end
+
+  # Many retries at once would keep a proxy's rate limit exceeded.
+  def test_reports_stay_together_during_an_outage
+    use_own_namespace
+    ids = client.submit_all(Array.new(3) { ["t", 0] })
+    seen = []
+    reject = lambda do |body|
+      next unless body.include?('"reports"')
+
+      seen << body if body.include?("result") && seen.size < 5
+      404 if seen.size < 5
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { 1 } }, via:) { ids.each { |id| client.result(id) } }
+    end
+    assert_equal [seen.first], seen.uniq
+  end
+
+  def test_a_revoked_token_ends_the_worker_at_once
+    use_own_namespace
+    polls = 0
+    behind_proxy(->(body) { [401, "UNAUTHENTICATED"] if body.include?("waitMs") && (polls += 1) > 1 }) do |via|
+      assert_raises(Fanfold::Error) { via.worker({ "t" => ->(*) {} }, lease: 2).run }
+    end
+    assert_equal 2, polls
   end
 
   # The cluster tells the worker to stop an attempt at its timeout, but still accepts a result.

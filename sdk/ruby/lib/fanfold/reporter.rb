@@ -2,12 +2,14 @@
 
 module Fanfold
   # Sends the reports of attempts. Those that end while a request is under way share the next one.
-  # If that request fails, each of its reports gets a thread, so that one which never passes holds up
-  # no other. A worker's slots limit the reports, and so the threads.
+  # They stay together during an outage. If their request fails while an empty one passes, each gets a
+  # thread, so that one which never passes holds up no other. A worker's slots limit those threads.
   class Reporter
     BATCH_BYTES = 256 << 10
-    BATCH_SECONDS = 2 # of retries, so that a failover seldom splits a batch
-    MAX_REQUESTS = 32 # of those threads, so that an outage does not use up the file descriptors
+    BATCH_SECONDS = 2 # of quick retries, which outlast most failovers
+    MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
+    # These say nothing about a request's content, and an empty request needs no leader.
+    BUSY_STATUSES = [429, 503].freeze
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
     CONTENT_STATUSES = [400, 403, 406, 413].freeze
     # A report's content is blamed if this many empty requests pass, and it is then rejected as often.
@@ -24,6 +26,7 @@ module Fanfold
       @namespace = JSON.generate(namespace)
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
+      @uplink = Mutex.new
       @next_warning = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
@@ -67,49 +70,62 @@ module Fanfold
       @lock.synchronize { attempts.each { |attempt| @unanswered.delete(attempt) } }
     end
 
+    # Returns whether a node has answered, or false if the content of some report is in the way. A job
+    # whose report is dropped runs again, so this outlasts a proxy that rejects everything.
     def deliver_together(session, entries)
-      @connection.retrying(BATCH_SECONDS) { accepted?(session, entries.map(&:report)) }
+      reports = entries.map(&:report)
+      quiet_until = Fanfold.now + QUIET_SECONDS
+      error = post(session, reports, retry_for: BATCH_SECONDS)
+      while error
+        others_pass = others_pass?(session, error, 1)
+        unless others_pass
+          warn_of(entries.first.attempt, error) if !error.transient? || Fanfold.now > quiet_until
+          sleep 0.5
+        end
+        error = post(session, reports) # the outage may have ended just before the empty request
+        return false if error && others_pass
+      end
       true
-    rescue Error => e
-      e.code == "STALE"
     end
 
     # Returns the thread. Its error is raised by run.
     def deliver_apart(entry, done)
       runner = Thread.current
       Thread.new do
-        deliver(entry.attempt, entry.report)
-        done.call(answered([entry]))
+        deliver_alone(entry.attempt, entry.report) ? done.call(answered([entry])) : @queue.push(entry)
       rescue Exception => e # rubocop:disable Lint/RescueException
         runner.raise(e)
       end
     end
 
-    # A job whose report is dropped runs again, so this outlasts a proxy that rejects everything.
-    def deliver(attempt, report)
-      quiet_until = Fanfold.now + QUIET_SECONDS
-      loop do
-        error, blamed = examine(attempt, report)
-        break if !error || (blamed && replace(attempt, report, error))
+    # Returns whether a node has answered the report or its replacement, or false if there is an outage.
+    def deliver_alone(attempt, report)
+      while (error = post(attempt.session, [report]))
+        suspect = suspect?(attempt, error)
+        return false unless others_pass?(attempt.session, error, suspect ? CONFIRMATIONS : 1)
 
-        warn_of(attempt, error) if !error.transient? || Fanfold.now > quiet_until
-        sleep 0.5
+        error = confirm(attempt, report, error) if suspect
+        break if !error || (suspect && suspect?(attempt, error) && replace(attempt, report, error))
+
+        warn_of(attempt, error)
+        sleep 1
       end
+      true
     end
 
-    # Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
-    def examine(attempt, report)
-      session = attempt.session
-      error = post(session, [report])
-      return [error, true] if error&.code == "TOO_LARGE"
-      return [error, false] unless suspect?(attempt, error) && CONFIRMATIONS.times.none? { post(session, []) }
+    def others_pass?(session, error, probes)
+      !BUSY_STATUSES.include?(error.status) && probes.times.none? { post(session, []) }
+    end
 
+    # Sends a rejected report again, and returns its last error.
+    def confirm(attempt, report, error)
       CONFIRMATIONS.times do
+        break if !suspect?(attempt, error) || error.code == "TOO_LARGE" # a node's limit
+
         sleep 0.1
-        error = post(session, [report])
-        return [error, false] unless suspect?(attempt, error)
+        error = post(attempt.session, [report])
       end
-      [error, true]
+      error
     end
 
     # Whether the report's content may have caused the error. What looks like a node's rejection needs
@@ -130,7 +146,7 @@ module Fanfold
       # A proxy that filters content may reject its own error page too.
       reason = Connection.from_proxy?(error) ? "HTTP #{error.status}" : Fanfold.text(error.message)
       failure = { lease: attempt.lease, error: { message: "the report was rejected: #{reason}", permanent: } }
-      if limited { accepted?(attempt.session, [JSON.generate(failure)]) }
+      if accepted?(attempt.session, [JSON.generate(failure)])
         Fanfold.log("the attempt of job #{attempt.job} counts as failed, because the report was rejected: " \
                     "#{Fanfold.text(error.message)}")
       end
@@ -140,14 +156,17 @@ module Fanfold
     end
 
     # Returns the error with which the request was rejected, unless its session has ended.
-    def post(session, reports)
-      limited { accepted?(session, reports) }
+    def post(session, reports, retry_for: 0)
+      @connection.retrying(retry_for) { accepted?(session, reports) }
       nil
     rescue Error => e
       e unless e.code == "STALE"
     end
 
-    def limited
+    # Large requests take turns, because the timeout of each assumes that it has the link to itself.
+    def limited(bytes, &)
+      return @uplink.synchronize(&) if bytes > BATCH_BYTES
+
       entered = @requests.push(nil)
       yield
     ensure
@@ -157,7 +176,7 @@ module Fanfold
     # Makes one try, and returns whether the cluster has accepted all the reports.
     def accepted?(session, reports)
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
-      _, response = @connection.request("/v1/worker/report", body)
+      _, response = limited(body.bytesize) { @connection.request("/v1/worker/report", body) }
       Connection.expect_from_node(response, "rejected")
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
       response["rejected"].empty?

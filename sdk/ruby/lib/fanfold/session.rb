@@ -29,10 +29,9 @@ module Fanfold
       @id = response["session"]
       @renewed = sent
       @outage = false
-      @rejected_since = nil
       response
     rescue Error => e
-      raise unless e.transient? || Connection.from_proxy?(e) || brief_rejection?
+      raise unless e.transient? || Connection.from_proxy?(e) || may_pass?(e)
 
       Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
       @outage = true
@@ -71,11 +70,9 @@ module Fanfold
 
     private
 
-    # A proxy's error can look like a node's, so a worker that has been accepted waits for one lease.
-    def brief_rejection?
-      @rejected_since ||= Fanfold.now
-      !id.nil? && Fanfold.now - @rejected_since < @lease
-    end
+    # A proxy's 403 can look like a node's, which seldom forbids a worker that it has accepted. The wait
+    # ends well before the lease, so that the process has exited when its jobs go to other workers.
+    def may_pass?(error) = error.code == "FORBIDDEN" && !id.nil? && Fanfold.now < @renewed + (@lease / 2.0)
 
     def log_loss
       Fanfold.log("the worker has lost its lease of #{@lease} s after #{(Fanfold.now - @renewed).round} s without " \
