@@ -16,6 +16,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/timeout"
 )
 
+const (
+	// stallTimeout restarts a stream that delivers nothing, before untilStalled would end the call.
+	// Keep-alive messages show a stall sooner, but a proxy may strip the header that offers them.
+	stallTimeout = defaultTimeout - 5*time.Second
+	// maxErrorResponse exceeds the size of a response that has only a node's error.
+	maxErrorResponse = 4 << 10
+)
+
 // read streams a stored value into w. A broken stream is restarted, and the bytes already written
 // are skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
@@ -24,8 +32,8 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 	ctx, progress, stop := untilStalled(ctx)
 	defer stop()
 	d := download{
-		client: c, what: what, out: wire.Download{To: w}, began: time.Now(), progress: progress,
-		restartsStalls: hasDeadline && !what.Partial,
+		client: c, what: what, out: wire.Download{To: w}, began: time.Now(), hasDeadline: hasDeadline,
+		progress: progress,
 	}
 	err := c.retry(ctx, downloadCall, d.try)
 	if d.failed != nil {
@@ -48,29 +56,33 @@ func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()
 
 // download is the state of one read, across its streams.
 type download struct {
-	client   *Client
-	what     *apiv1.ReadValueRequest
-	out      wire.Download
-	began    time.Time
-	progress func()
-	// restartsStalls keeps a stream that delivers nothing from lasting until a distant deadline.
-	// Keep-alive messages show a stall sooner, but a proxy may strip the header that offers them.
-	restartsStalls bool
-	// The bytes of the current response, and of the longest before it.
-	arrived, longest int
-	hasAdvanced      bool  // the previous stream was the longest so far
-	failed           error // ends the call without a retry
+	client      *Client
+	what        *apiv1.ReadValueRequest
+	out         wire.Download
+	began       time.Time
+	hasDeadline bool
+	progress    func()
+	// arrived counts the bytes of the current response, and size those of the value in its messages.
+	arrived, size int
+	longest       int   // of the earlier responses
+	hasAdvanced   bool  // the last response that had a part of the value was the longest so far
+	failed        error // ends the call without a retry
 }
 
 // try reads the value from one stream.
 func (d *download) try(ctx context.Context, api apiv1connect.FanfoldClient) error {
-	d.hasAdvanced = d.arrived > d.longest
-	d.longest = max(d.longest, d.arrived)
-	d.arrived = 0
+	d.arrived, d.size = 0, 0
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil) // ends the stream on an early return
 	watch := func() func(int) { return d.watch(cancel) }
 	err := d.copy(conn.Downloading(ctx, watch), api)
+	if d.isReceivingValue() {
+		d.hasAdvanced = d.arrived > d.longest
+		d.longest = max(d.longest, d.arrived)
+		if d.hasAdvanced {
+			d.progress() // a stall has used up the time for the restart
+		}
+	}
 	if stall := context.Cause(ctx); err != nil && errors.Is(stall, wire.ErrSilent) {
 		d.client.noteRetriedTransfer(downloadCall.transfer, d.began, stall)
 		return stall
@@ -85,9 +97,8 @@ func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) err
 	}
 	defer stream.Close()
 	d.out.Restart()
-	size := 0
 	for stream.Receive() {
-		size += len(stream.Msg().Data)
+		d.size += len(stream.Msg().Data)
 		if _, d.failed = d.out.Write(stream.Msg().Data); d.failed != nil {
 			return nil
 		}
@@ -98,30 +109,38 @@ func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) err
 		}
 		return nil
 	}
-	if stream.Err() == nil && size < d.out.Written {
+	if stream.Err() == nil && d.size < d.out.Written {
 		d.failed = errors.New("the value has become shorter during its download: read it again")
 	}
 	return stream.Err()
 }
 
-// watch is a conn.ReadWatcher. A restart repeats the whole download, so a stream that has taken
-// long is given as long again to recover.
+// watch is a conn.ReadWatcher. A restart repeats the whole download, so before a deadline, a stream
+// that has taken long is given as long again to recover.
 func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
-	if !d.restartsStalls {
+	if d.what.Partial { // it cannot be restarted
 		return d.noteArrival
 	}
-	after := max(defaultTimeout, time.Since(d.began).Round(time.Second))
+	after := stallTimeout
+	if d.hasDeadline {
+		after = max(after, time.Since(d.began).Round(time.Second))
+	}
 	stop := timeout.AfterFunc(after, func() {
 		abort(fmt.Errorf("%w: no data has arrived for %v", wire.ErrSilent, after))
 	})
-	return func(int) { stop() }
+	return func(bytes int) {
+		stop()
+		d.noteArrival(bytes)
+	}
 }
 
 // noteArrival counts repeated bytes as progress too, unless the stream keeps breaking at the
 // same place.
 func (d *download) noteArrival(bytes int) {
 	d.arrived += bytes
-	if bytes > 0 && (d.hasAdvanced || d.arrived > d.longest) {
+	if bytes > 0 && d.isReceivingValue() && (d.hasAdvanced || d.arrived > d.longest) {
 		d.progress()
 	}
 }
+
+func (d *download) isReceivingValue() bool { return d.size > 0 || d.arrived > maxErrorResponse }

@@ -82,7 +82,7 @@ func TestReadResult_RestartsAStalledStreamBeforeTheDeadline(t *testing.T) {
 			if err := c.ReadResult(within(t, time.Hour), "x", &b); err != nil || b.String() != "0123456789" {
 				t.Errorf("with pauses of %v: got %q, %v", pause, b.String(), err)
 			}
-			if !log.has(`is retried" error="the node stopped responding: no data has arrived for 30s`) {
+			if !log.has(`is retried" error="the node stopped responding: no data has arrived for 25s`) {
 				t.Errorf("with pauses of %v: no warning", pause)
 			}
 			time.Sleep(pause) // until the node's handlers have ended
@@ -112,6 +112,51 @@ func TestReadResult_HasTimeToRepeatWhatItHadBeforeABreak(t *testing.T) {
 			time.Sleep(time.Minute) // until the node's handler has ended
 		})
 	}
+}
+
+// Without a deadline too, a stall or a failed reconnect leaves time to repeat the first stream.
+func TestReadResult_RecoversWithoutADeadline(t *testing.T) {
+	for _, fault := range []string{"stall", "break"} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			streams := 0
+			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+				if i == 0 {
+					streams++
+				}
+				switch {
+				case streams == 1 && i == 8 && fault == "stall":
+					time.Sleep(time.Hour)
+				case streams == 1 && i == 8, streams == 2:
+					return nil, notLeader("a:1")
+				}
+				time.Sleep(10 * time.Second)
+				return nil, nil
+			}})
+			var b bytes.Buffer
+			if err := dial(t, n, "a:1").ReadResult(t.Context(), "x", &b); err != nil || b.String() != "0123456789" {
+				t.Errorf("after a %s: got %q, %v", fault, b.String(), err)
+			}
+			time.Sleep(2 * time.Hour) // until the node's handler has ended
+		})
+	}
+}
+
+func TestReadResult_TimesOutIfOnlyErrorsFollowABreak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := pipenet.New()
+		broken := false
+		serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+			if broken = broken || i == 4; broken {
+				return nil, notLeader("a:1")
+			}
+			return nil, nil
+		}})
+		err := dial(t, n, "a:1").ReadResult(t.Context(), "x", io.Discard)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
 }
 
 // slowLink delivers the bodies of responses at 5 KB/s. Like that of a chunked response, a read

@@ -57,6 +57,7 @@ func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, 
 	}
 	if res.Header.Get(KeepAliveHeader) != "" {
 		body.onSilence = hangUp
+		body.chunked = res.ProtoMajor < 2
 	}
 	body.ReadCloser, res.Body = res.Body, body
 	return res, nil
@@ -69,6 +70,7 @@ type watchedBody struct {
 	ctx       context.Context
 	cancel    context.CancelCauseFunc
 	onSilence func() // nil: the node sends no keep-alive messages
+	chunked   bool
 }
 
 // maxWatchedRead limits one read, because that of a chunked body waits until its buffer is full. A
@@ -79,6 +81,8 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 	if b.onSilence != nil {
 		stop := timeout.AfterFunc(streamSilence, b.onSilence)
 		defer stop()
+	}
+	if b.chunked {
 		p = p[:min(len(p), maxWatchedRead)]
 	}
 	n, err := b.ReadCloser.Read(p)

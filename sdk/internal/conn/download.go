@@ -27,23 +27,28 @@ func (c requester) download(r *http.Request) (*http.Response, error) {
 	done := watch()
 	res, err := c.route(r)
 	done(0)
-	if err == nil {
-		res.Body = downloadBody{ReadCloser: res.Body, watch: watch}
+	if err == nil && res.StatusCode == http.StatusOK {
+		res.Body = downloadBody{ReadCloser: res.Body, watch: watch, chunked: res.ProtoMajor < 2}
 	}
 	return res, err
 }
 
-// maxDownloadRead limits one read, because that of a chunked body waits until its buffer is full.
-const maxDownloadRead = 4 << 10
+// maxChunkedRead limits a read of an HTTP/1.1 body, which waits until its buffer is full. With
+// HTTP/2, small reads would double the node's work.
+const maxChunkedRead = 4 << 10
 
 type downloadBody struct {
 	io.ReadCloser
-	watch ReadWatcher
+	watch   ReadWatcher
+	chunked bool
 }
 
 func (b downloadBody) Read(p []byte) (int, error) {
+	if b.chunked {
+		p = p[:min(len(p), maxChunkedRead)]
+	}
 	done := b.watch()
-	n, err := b.ReadCloser.Read(p[:min(len(p), maxDownloadRead)])
+	n, err := b.ReadCloser.Read(p)
 	done(n)
 	return n, err
 }

@@ -34,25 +34,59 @@ func (n *changingNode) ReadValue(
 	return connect.NewError(connect.CodeUnavailable, errors.New("the stream broke"))
 }
 
+// stuckNode never gets beyond "0123". Its streams break there, or stall.
+type stuckNode struct {
+	node
+	stalls bool
+}
+
+func (n *stuckNode) ReadValue(
+	ctx context.Context, _ *connect.Request[apiv1.ReadValueRequest], out *connect.ServerStream[apiv1.ReadValueResponse],
+) error {
+	_ = out.Send(&apiv1.ReadValueResponse{Data: []byte("0123")})
+	if n.stalls {
+		<-ctx.Done()
+	}
+	return connect.NewError(connect.CodeUnavailable, errors.New("the stream broke"))
+}
+
+// readValueFrom reads a value from a node, with a deadline of an hour. It must run in a bubble.
+func readValueFrom(t *testing.T, n apiv1connect.FanfoldHandler) (string, error) {
+	network := pipenet.New()
+	defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
+	defer network.Close()
+	listener, err := network.Listen("a:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, handler := apiv1connect.NewFanfoldHandler(n)
+	go http.Serve(listener, handler)
+	c := New([]string{"a:1"})
+	defer c.Close()
+	c.http.By.Transport = &http.Transport{DialContext: network.Dialer("cli")}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	var b strings.Builder
+	err = c.ReadValue(ctx, &b, new(apiv1.ReadValueRequest))
+	return b.String(), err
+}
+
 func TestReadValue_DoesNotJoinTwoValues(t *testing.T) {
 	for second, changed := range map[string]bool{"0123456789": false, "abcdefghij": true, "012": true} {
 		synctest.Test(t, func(t *testing.T) {
-			network := pipenet.New()
-			defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
-			defer network.Close()
-			listener, err := network.Listen("a:1")
-			if err != nil {
-				t.Fatal(err)
+			got, err := readValueFrom(t, &changingNode{second: second})
+			if (err != nil) != changed || (!changed && got != second) {
+				t.Errorf("with %q in the second stream: got %q, %v", second, got, err)
 			}
-			_, handler := apiv1connect.NewFanfoldHandler(&changingNode{second: second})
-			go http.Serve(listener, handler)
-			c := New([]string{"a:1"})
-			defer c.Close()
-			c.http.By.Transport = &http.Transport{DialContext: network.Dialer("cli")}
-			var b strings.Builder
-			err = c.ReadValue(t.Context(), &b, new(apiv1.ReadValueRequest))
-			if (err != nil) != changed || (!changed && b.String() != second) {
-				t.Errorf("with %q in the second stream: got %q, %v", second, b.String(), err)
+		})
+	}
+}
+
+func TestReadValue_GivesUpWithoutProgress(t *testing.T) {
+	for _, stalls := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			if _, err := readValueFrom(t, &stuckNode{stalls: stalls}); !strings.Contains(err.Error(), "no progress") {
+				t.Errorf("stalls is %t: %v", stalls, err)
 			}
 		})
 	}
