@@ -165,7 +165,6 @@ func (d *dashboard) countBulk(ctx context.Context, v *bulkView, op *apiv1.BulkOp
 }
 
 func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) error {
-	parents := map[string]string{}
 	for _, id := range ids {
 		j, err := d.getJob(ctx, id, v.Namespace)
 		switch {
@@ -173,19 +172,11 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 			return err
 		case err == nil && d.applies(ctx, bulks[v.Do], j):
 			v.IDs = append(v.IDs, id)
-			parents[id] = j.GetPartOf()
 		}
-	}
-	skipped := len(ids) - len(v.IDs)
-	if v.Do == "retry" {
-		v.IDs = slices.DeleteFunc(v.IDs, func(id string) bool {
-			_, hasSelectedParent := parents[parents[id]]
-			return hasSelectedParent && d.followsRetry(ctx, v.Namespace, parents[id], id)
-		})
 	}
 	v.Preview = *d.previewJobs(ctx, bulks[v.Do], v.Namespace, v.IDs...)
 	v.Jobs = uint64(len(v.IDs)) - v.Rejected
-	v.Skipped = uint64(skipped)
+	v.Skipped = uint64(len(ids) - len(v.IDs))
 	return nil
 }
 

@@ -78,13 +78,6 @@ func (d *dashboard) previewJobs(ctx context.Context, b bulkAction, namespace str
 	return p
 }
 
-// followsRetry reports whether the retry of a parent covers a child, whose own retry would then be
-// rejected. A preview counts such a family once.
-func (d *dashboard) followsRetry(ctx context.Context, namespace, parent, child string) bool {
-	p := d.previewJobs(ctx, bulks["retry"], namespace, parent, child)
-	return p.Jobs+p.Rejected+p.Skipped == 1
-}
-
 // confirmedActions maps the buttons of one job to their bulk actions.
 var confirmedActions = map[string]string{
 	"job.cancel": "cancel", "job.pause": "pause", "job.resume": "resume", "job.delete": "delete",

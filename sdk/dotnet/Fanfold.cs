@@ -713,8 +713,11 @@ internal sealed class Worker(
     private const int DefaultLeaseMs = 15_000;
     private const int ProgressBatch = 500; // it keeps a request below a proxy's limit of 1 MB
     // A report's content is blamed if this many empty requests pass, and it is then rejected as often.
-    // The two kinds do not alternate, in case the proxy takes turns among its backends.
-    private const int Confirmations = 8;
+    // The two kinds do not alternate, in case the proxy takes turns among its backends. They are few and
+    // slow, because a proxy may block a client that causes many errors.
+    private const int Confirmations = 3;
+    private const int ConfirmationPauseMs = 250;
+    private const int UnreliableMs = 5000; // after an empty request was rejected, no content is blamed
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -727,7 +730,7 @@ internal sealed class Worker(
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
-    private long leaseUntil, nextReportWarning, stoppingSince = long.MaxValue;
+    private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
     private (string Code, long Time)? loggedFailure;
 
     private static long Now => Environment.TickCount64;
@@ -923,18 +926,21 @@ internal sealed class Worker(
     private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, JobContext job, object report)
     {
         var (_, error) = await PostAsync(of, [report]);
-        if (error is not FanfoldException { Code: not "TOO_LARGE" }) return (error, true);
+        // More uploads of a report that is too large would hold up the others.
+        if (error is not FanfoldException { Status: not 413 }) return (error, true);
         if (!IsSuspect(job, error)) return (error, false);
         for (var i = 0; i < Confirmations; i++)
         {
-            if (await PostAsync(of, []) is { Error: not null }) return (error, false);
+            if (await PostAsync(of, []) is { Error: null }) continue;
+            Volatile.Write(ref unreliableUntil, Now + UnreliableMs);
+            return (error, false);
         }
         for (var i = 0; i < Confirmations && IsSuspect(job, error); i++)
         {
-            await Task.Delay(100);
+            await Task.Delay(ConfirmationPauseMs);
             (_, error) = await PostAsync(of, [report]);
         }
-        return (error, IsSuspect(job, error));
+        return (error, IsSuspect(job, error) && Now > Volatile.Read(ref unreliableUntil));
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
@@ -943,7 +949,7 @@ internal sealed class Worker(
     private static bool IsSuspect(JobContext job, Exception? error) => error switch
     {
         FanfoldException { Status: 200 } => job.Stopped != StopReason.None,
-        FanfoldException { Transient: false } e => e.Status is 400 or 403 or 406 or 413 || !e.FromProxy,
+        FanfoldException { Transient: false } e => e.Status is 400 or 403 or 406 || !e.FromProxy,
         _ => false,
     };
 

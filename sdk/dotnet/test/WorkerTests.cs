@@ -77,7 +77,7 @@ internal static class WorkerTests
     {
         List<int> runs = [];
         // Empty requests follow a 403. In the end, one of them passes in a long series of rejections.
-        Queue<int?> outage = new([403, 403, 404, 200, 502, 413, null, .. Enumerable.Repeat<int?>(403, 8)]);
+        Queue<int?> outage = new([403, 403, 404, 200, 502, 403, null, 403, 403, 403]);
         await using var proxy = await StartProxy(app, report =>
         {
             if (report.Length > 9000) return 413;

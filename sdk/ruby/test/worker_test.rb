@@ -74,26 +74,28 @@ class WorkerTest < FanfoldTest
   def test_a_result_that_cannot_be_serialized_or_delivered_does_not_repeat_the_work
     use_own_namespace
     runs = []
-    results = [-> { Float::NAN }, -> { "x" * 9000 }, -> { "late" }, -> { raise Fanfold::Permanent, "blocked" }]
+    results = [-> { Float::NAN }, -> { "x" * 9000 }, -> { raise Fanfold::Permanent, "blocked" }, -> { "late" }]
+    rejected = []
     polls = [404, 502, 200, nil, [403, "FORBIDDEN"]]
     # An empty request follows each rejection. In the end, one passes in a long series of rejections.
-    reports = [502, 404, [401, "UNAUTHENTICATED"], nil, 413, [403, "FORBIDDEN"], nil, *([403] * 8)]
+    reports = [502, 404, [401, "UNAUTHENTICATED"], nil, 403, [403, "FORBIDDEN"], nil, *([403] * 3)]
     reject = lambda do |body|
-      next 413 if body.size > 9000
-      next 403 if body.include?("blocked")
+      next rejected.push(413).last if body.size > 9000
+      next rejected.push(403).last if body.include?("blocked")
       next polls.shift if body.include?("waitMs")
 
-      reports.shift if runs.last == 2 && body.include?("reports")
+      reports.shift if runs.last == 3 && body.include?("reports")
     end
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
         assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
-        assert_equal "late", client.result(client.submit("t", 2))
-        assert_match "the report was rejected", exhaust(client.submit("t", 3)).message
+        assert_match "the report was rejected", exhaust(client.submit("t", 2)).message
+        assert_equal "late", client.result(client.submit("t", 3))
       end
     end
     assert_equal [0, 1, 2, 3], runs
+    assert_equal({ 413 => 2, 403 => 6 }, rejected.tally) # a proxy may block a client that causes many more
     assert_equal 2, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end

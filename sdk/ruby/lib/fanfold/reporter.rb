@@ -6,15 +6,18 @@ module Fanfold
   # thread, so that one which never passes holds up no other. A worker's slots limit those threads.
   class Reporter
     BATCH_BYTES = 256 << 10
-    BATCH_SECONDS = 2 # of quick retries, which outlast most failovers
     MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
     # These say nothing about a request's content, and an empty request needs no leader.
     BUSY_STATUSES = [429, 503].freeze
+    BUSY_SECONDS = 2 # of retries, so that a rate limit does not make a confirmation start over
     # With these statuses, a proxy may object to the content of one request, or may reject all for a moment.
-    CONTENT_STATUSES = [400, 403, 406, 413].freeze
+    CONTENT_STATUSES = [400, 403, 406].freeze
     # A report's content is blamed if this many empty requests pass, and it is then rejected as often.
-    # The two kinds do not alternate, in case the proxy takes turns among its backends.
-    CONFIRMATIONS = 8
+    # The two kinds do not alternate, in case the proxy takes turns among its backends. They are few and
+    # slow, because a proxy may block a client that causes many errors.
+    CONFIRMATIONS = 3
+    CONFIRMATION_PAUSE = 0.25
+    UNRELIABLE_SECONDS = 5 # after an empty request was rejected, no content is blamed
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
@@ -27,7 +30,7 @@ module Fanfold
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @uplink = Mutex.new
-      @next_warning = 0
+      @next_warning = @unreliable_until = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
     end
@@ -74,16 +77,13 @@ module Fanfold
     # whose report is dropped runs again, so this outlasts a proxy that rejects everything.
     def deliver_together(session, entries)
       reports = entries.map(&:report)
-      quiet_until = Fanfold.now + QUIET_SECONDS
-      error = post(session, reports, retry_for: BATCH_SECONDS)
-      while error
-        others_pass = others_pass?(session, error, 1)
-        unless others_pass
-          warn_of(entries.first.attempt, error) if !error.transient? || Fanfold.now > quiet_until
-          sleep 0.5
-        end
-        error = post(session, reports) # the outage may have ended just before the empty request
-        return false if error && others_pass
+      while (error = post(session, reports, retry_for: QUIET_SECONDS))
+        return false if error.status == 413
+        # The outage may have ended just before the empty request.
+        return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
+
+        warn_of(entries.first.attempt, error)
+        sleep 0.5
       end
       true
     end
@@ -98,34 +98,40 @@ module Fanfold
       end
     end
 
-    # Returns whether a node has answered the report or its replacement, or false if there is an outage.
+    # Returns whether a node has answered the report or its replacement, or false if it is to join the
+    # queue again.
     def deliver_alone(attempt, report)
-      while (error = post(attempt.session, [report]))
-        suspect = suspect?(attempt, error)
-        return false unless others_pass?(attempt.session, error, suspect ? CONFIRMATIONS : 1)
-
-        error = confirm(attempt, report, error) if suspect
-        break if !error || (suspect && suspect?(attempt, error) && replace(attempt, report, error))
+      (1..).each do |round|
+        error = post(attempt.session, [report])
+        error, blamed = confirm(attempt, report, error)
+        return true if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
-        sleep 1
+        return false if (error.transient? && error.status != 200) || !probe(attempt.session)
+
+        sleep [round, 4].min
       end
-      true
     end
 
-    def others_pass?(session, error, probes)
-      !BUSY_STATUSES.include?(error.status) && probes.times.none? { post(session, []) }
-    end
-
-    # Sends a rejected report again, and returns its last error.
+    # Returns the last error of a report, and whether its content is to blame. A report that is too
+    # large has been sent twice by now, and further uploads would hold up the others.
     def confirm(attempt, report, error)
-      CONFIRMATIONS.times do
-        break if !suspect?(attempt, error) || error.code == "TOO_LARGE" # a node's limit
+      return [error, true] if error&.status == 413
+      return [error, false] unless suspect?(attempt, error) && CONFIRMATIONS.times.all? { probe(attempt.session) }
 
-        sleep 0.1
-        error = post(attempt.session, [report])
+      CONFIRMATIONS.times do
+        sleep CONFIRMATION_PAUSE
+        error = post(attempt.session, [report], retry_for: BUSY_SECONDS)
+        return [error, false] unless suspect?(attempt, error)
       end
-      error
+      [error, Fanfold.now > @unreliable_until]
+    end
+
+    # Returns whether an empty request passes.
+    def probe(session)
+      error = post(session, [], retry_for: BUSY_SECONDS)
+      @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
+      error.nil?
     end
 
     # Whether the report's content may have caused the error. What looks like a node's rejection needs
@@ -146,7 +152,7 @@ module Fanfold
       # A proxy that filters content may reject its own error page too.
       reason = Connection.from_proxy?(error) ? "HTTP #{error.status}" : Fanfold.text(error.message)
       failure = { lease: attempt.lease, error: { message: "the report was rejected: #{reason}", permanent: } }
-      if accepted?(attempt.session, [JSON.generate(failure)])
+      if @connection.retrying(BUSY_SECONDS) { accepted?(attempt.session, [JSON.generate(failure)]) }
         Fanfold.log("the attempt of job #{attempt.job} counts as failed, because the report was rejected: " \
                     "#{Fanfold.text(error.message)}")
       end
