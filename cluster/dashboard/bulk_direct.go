@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/glance"
@@ -95,8 +96,7 @@ func (d *dashboard) applies(ctx context.Context, b bulkAction, j *apiv1.JobStatu
 func (d *dashboard) each(ctx context.Context, b bulkAction, namespace string, ids []string) error {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var failed int
-	var first error
+	var failures []failure
 	slots := make(chan struct{}, bulkConcurrency)
 	for _, group := range d.inOrder(ctx, b, namespace, ids) {
 		for _, id := range group {
@@ -106,17 +106,34 @@ func (d *dashboard) each(ctx context.Context, b bulkAction, namespace string, id
 				if _, err := b.each(ctx, d.api, url.Values{"name": {id}, "namespace": {namespace}}); err != nil {
 					mu.Lock()
 					defer mu.Unlock()
-					failed++
-					if first == nil {
-						first = err
-					}
+					failures = append(failures, failure{job: id, err: err})
 				}
 			})
 		}
 		wg.Wait()
 	}
-	if failed > 0 {
-		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), errorText(first))
+	if b.action == "RETRY" {
+		failures = slices.DeleteFunc(failures, func(f failure) bool { return d.runsAnyway(ctx, namespace, f) })
+	}
+	if len(failures) > 0 {
+		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s",
+			len(ids)-len(failures), len(ids), errorText(failures[0].err))
 	}
 	return nil
+}
+
+// failure is the error of an action on one job.
+type failure struct {
+	job string
+	err error
+}
+
+// runsAnyway reports whether a job whose retry was rejected is running or has succeeded, as when
+// the retry of its parent has resumed it.
+func (d *dashboard) runsAnyway(ctx context.Context, namespace string, f failure) bool {
+	if connect.CodeOf(f.err) == connect.CodePermissionDenied {
+		return false
+	}
+	j, err := d.getJob(ctx, f.job, namespace)
+	return err == nil && (j.GetState() == "RUNNING" || j.GetState() == "SUCCESS")
 }

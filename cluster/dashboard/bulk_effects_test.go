@@ -3,8 +3,8 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 
@@ -105,37 +105,32 @@ func TestBulk_DoesNothingIfThereIsANewKindOfConsequence(t *testing.T) {
 	}
 }
 
-// parentNode has failed jobs, of which a retry of "parent" resumes "attached", but not "detached".
+// parentNode retries only "parent", which resumes "resumed", but not "tolerated".
 type parentNode struct{ submitterNode }
+
+func (*parentNode) RetryJob(
+	_ context.Context, r *connect.Request[apiv1.RetryJobRequest],
+) (*connect.Response[apiv1.RetryJobResponse], error) {
+	if r.Msg.GetId() != "parent" {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("rejected"))
+	}
+	return answer(new(apiv1.RetryJobResponse))
+}
 
 func (*parentNode) GetJob(
 	_ context.Context, r *connect.Request[apiv1.GetJobRequest],
 ) (*connect.Response[apiv1.GetJobResponse], error) {
-	j := &apiv1.JobStatus{Id: r.Msg.GetId(), State: "FAILURE"}
-	if j.Id != "parent" {
-		j.PartOf = "parent"
-	}
-	return answer(&apiv1.GetJobResponse{Job: j})
+	states := map[string]string{"parent": "RUNNING", "resumed": "RUNNING", "tolerated": "FAILURE"}
+	return answer(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{State: states[r.Msg.GetId()]}})
 }
 
-func (*parentNode) PreviewBulk(
-	_ context.Context, r *connect.Request[apiv1.PreviewBulkRequest],
-) (*connect.Response[apiv1.PreviewBulkResponse], error) {
-	ids := r.Msg.GetJobs()
-	counted := uint64(len(ids))
-	if slices.Contains(ids, "parent") && slices.Contains(ids, "attached") {
-		counted--
-	}
-	return answer(&apiv1.PreviewBulkResponse{Workflows: []*apiv1.BulkCount{{Jobs: counted}}})
-}
-
-func TestBulk_LeavesASelectedChildToTheRetryOfItsParent(t *testing.T) {
+func TestBulk_ReportsOnlyTheChildrenThatDoNotRunAgain(t *testing.T) {
 	d := &dashboard{api: new(parentNode)}
-	for rows, want := range map[string]string{"attached detached parent": "detached parent", "attached": "attached"} {
-		v := &bulkView{Do: "retry"}
-		err := d.selected(t.Context(), v, strings.Fields(rows))
-		if err != nil || strings.Join(v.IDs, " ") != want || v.Jobs != uint64(len(v.IDs)) || v.Skipped != 0 {
-			t.Errorf("of %s, it retries %d jobs, %v, and skips %d: %v", rows, v.Jobs, v.IDs, v.Skipped, err)
-		}
+	if err := d.each(t.Context(), bulks["retry"], "", []string{"parent", "resumed"}); err != nil {
+		t.Error(err)
+	}
+	err := d.each(t.Context(), bulks["retry"], "", []string{"parent", "resumed", "tolerated"})
+	if err == nil || !strings.Contains(err.Error(), "only 2 of 3") {
+		t.Errorf("with a tolerated child: %v", err)
 	}
 }

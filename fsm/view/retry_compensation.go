@@ -69,7 +69,7 @@ func (v View) walkLaterRetry(id record.JobID, cut *fsmpb.JournalCut) *effectsWal
 // after its compensation, so advice that is given earlier has to assume that outcome.
 func (w *effectsWalk) historyAtRetry(j *job.Job) []dag.StepHistory {
 	history := w.family.History(j)
-	if !w.anticipates || j.ID != w.asked {
+	if !w.anticipates || !job.AwaitsCompensation(w.v.Disk, j.ID) {
 		return history
 	}
 	history = slices.Clone(history)

@@ -113,7 +113,8 @@ type effectsWalk struct {
 	partial bool // the budget has not sufficed
 	varies  bool // a step that runs again is a function, has child jobs or runs at most once
 	// anticipates is set to judge the job as if its compensation had finished. That does not extend
-	// to child jobs, so hasChildren says whether the walk has met one.
+	// to children whose compensation has not begun, so hasChildren says whether the walk has met
+	// a child.
 	anticipates, hasChildren bool
 	// trustsOperator is set for a repair, which is rejected unless its uncertain steps are ruled out.
 	trustsOperator bool

@@ -99,6 +99,26 @@ func TestAdvice_CountsAJobThatABulkRetryWaitsFor(t *testing.T) {
 	})
 }
 
+// The compensation may finish before the operation reaches the job.
+func TestAdvice_CountsAJobWhoseChildIsBeingCompensated(t *testing.T) {
+	inWorld(t, func(w *world) {
+		charge := w.compensated("charge", sdk.RetryAfter(errDeclined, time.Hour))
+		mail := w.task("mail")
+		order := sdk.NewWorkflow("order", func(in sdk.Ref[string]) sdk.Ref[int] {
+			return declinedAfter(sdk.Then(sdk.Then(in, charge), mail))
+		})
+		parent := sdk.NewWorkflow("parent", func(in sdk.Ref[string]) sdk.Ref[int] { return sdk.ThenJob(in, order) })
+		w.serve(parent)
+		submit(w, parent, "")
+		time.Sleep(time.Minute)
+		bulk := w.previewBulkRetry("parent")
+		if bulk.Rejected != 0 || len(bulk.Workflows) != 1 {
+			w.Errorf("the bulk dry run is %v", bulk)
+		}
+		w.wantMention("the warning", bulk.LastWarning, "step mail of job")
+	})
+}
+
 func TestAdvice_ShowsTheWarningOfAJobThatWillRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		charge := w.compensated("paid", nil)

@@ -253,7 +253,7 @@ func (e *effects) retryBelow(c fsm.Candidate, s share) {
 	e.eachChild(c, s, func(child fsm.Candidate, s share, detached bool) {
 		lacksResult := child.State() != fsm.JobSuccess || child.Compensated()
 		hasOwnTurn := detached && e.selects(child)
-		if child.State().Ended() && lacksResult && !hasOwnTurn && !awaitsCompensation(child) {
+		if child.State().Ended() && lacksResult && !hasOwnTurn && !hasStuckCompensation(child) {
 			e.note(glance.JobReached, child, s)
 			e.retryBelow(child, s)
 		}

@@ -144,10 +144,10 @@ func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	return true
 }
 
-// rejectsRetry counts a job whose compensation has not finished, and reports whether it has. Other
-// obstacles do not count, because the operation waits for some of them, such as a schedule's run.
+// rejectsRetry counts a job whose compensation is stuck, and reports whether it has. Other
+// obstacles do not count, because they may pass, and the operation waits for some of them.
 func (p page) rejectsRetry(c fsm.Candidate) bool {
-	if !awaitsCompensation(c) {
+	if !hasStuckCompensation(c) {
 		return false
 	}
 	r := p.view.MayRetry(c.ID)
@@ -158,11 +158,11 @@ func (p page) rejectsRetry(c fsm.Candidate) bool {
 	return r != nil
 }
 
-// awaitsCompensation reports whether the compensation of a job is running or stuck. A job that was
-// retried since keeps its link to the earlier compensation job, which has succeeded.
-func awaitsCompensation(c fsm.Candidate) bool {
+// hasStuckCompensation reports whether the compensation job of a job has failed, was canceled or
+// is missing.
+func hasStuckCompensation(c fsm.Candidate) bool {
 	by, ok := c.CompensationJob()
-	return (ok && by.State() != fsm.JobSuccess) || c.OwedCompensation()
+	return (ok && by.State().Ended() && by.State() != fsm.JobSuccess) || c.OwedCompensation()
 }
 
 // warn counts a job unless its warning is "".
