@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// stallTimeout restarts a stream that delivers nothing, before untilStalled would end the call.
-	// Keep-alive messages show a stall sooner, but a proxy may strip the header that offers them.
-	stallTimeout = defaultTimeout - 5*time.Second
+	// firstStallTimeout restarts a stream that delivers nothing, before untilStalled would end the
+	// call. Keep-alive messages show a stall sooner, but a proxy may strip the header that offers
+	// them.
+	firstStallTimeout = defaultTimeout - 5*time.Second
 	// maxErrorResponse exceeds the size of a response that has only a node's error.
 	maxErrorResponse = 4 << 10
 )
@@ -28,12 +29,12 @@ const (
 // are skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
-	_, hasDeadline := ctx.Deadline()
+	deadline, _ := ctx.Deadline()
 	ctx, progress, stop := untilStalled(ctx)
 	defer stop()
 	d := download{
-		client: c, what: what, out: wire.Download{To: w}, began: time.Now(), hasDeadline: hasDeadline,
-		progress: progress,
+		client: c, what: what, out: wire.Download{To: w}, began: time.Now(), deadline: deadline,
+		progress: progress, stallTimeout: firstStallTimeout,
 	}
 	err := c.retry(ctx, downloadCall, d.try)
 	if d.failed != nil {
@@ -56,12 +57,13 @@ func untilStalled(ctx context.Context) (_ context.Context, progress, stop func()
 
 // download is the state of one read, across its streams.
 type download struct {
-	client      *Client
-	what        *apiv1.ReadValueRequest
-	out         wire.Download
-	began       time.Time
-	hasDeadline bool
-	progress    func()
+	client       *Client
+	what         *apiv1.ReadValueRequest
+	out          wire.Download
+	began        time.Time
+	deadline     time.Time     // the caller's, or zero
+	stallTimeout time.Duration // doubles with each stall, in case the link always pauses
+	progress     func()
 	// arrived counts the bytes of the current response, and size those of the value in its messages.
 	arrived, size int
 	longest       int   // of the earlier responses
@@ -84,6 +86,7 @@ func (d *download) try(ctx context.Context, api apiv1connect.FanfoldClient) erro
 		}
 	}
 	if stall := context.Cause(ctx); err != nil && errors.Is(stall, wire.ErrSilent) {
+		d.stallTimeout *= 2
 		d.client.noteRetriedTransfer(downloadCall.transfer, d.began, stall)
 		return stall
 	}
@@ -118,12 +121,14 @@ func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) err
 // watch is a conn.ReadWatcher. A restart repeats the whole download, so before a deadline, a stream
 // that has taken long is given as long again to recover.
 func (d *download) watch(abort context.CancelCauseFunc) (done func(bytes int)) {
-	if d.what.Partial { // it cannot be restarted
-		return d.noteArrival
-	}
-	after := stallTimeout
-	if d.hasDeadline {
+	after := d.stallTimeout
+	tooLate := false // for a restart to have a better chance than this stream
+	if !d.deadline.IsZero() {
 		after = max(after, time.Since(d.began).Round(time.Second))
+		tooLate = time.Until(d.deadline) < 2*after
+	}
+	if d.what.Partial || tooLate {
+		return d.noteArrival
 	}
 	stop := timeout.AfterFunc(after, func() {
 		abort(fmt.Errorf("%w: no data has arrived for %v", wire.ErrSilent, after))

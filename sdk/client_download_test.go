@@ -142,6 +142,28 @@ func TestReadResult_RecoversWithoutADeadline(t *testing.T) {
 	}
 }
 
+func TestReadResult_OutlastsAPauseThatEveryStreamHas(t *testing.T) {
+	for _, deadline := range []time.Duration{0, 45 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			n := pipenet.New()
+			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
+				if i == 4 {
+					time.Sleep(27 * time.Second)
+				}
+				return nil, nil
+			}})
+			ctx := t.Context()
+			if deadline > 0 {
+				ctx = within(t, deadline)
+			}
+			if err := dial(t, n, "a:1").ReadResult(ctx, "x", io.Discard); err != nil {
+				t.Errorf("with a deadline of %v: %v", deadline, err)
+			}
+			time.Sleep(time.Minute) // until the node's handlers have ended
+		})
+	}
+}
+
 func TestReadResult_TimesOutIfOnlyErrorsFollowABreak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

@@ -3,10 +3,7 @@ package apiclient
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -50,50 +47,4 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 		return nil, err
 	}
 	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(document)), Sha256: sum}}, nil
-}
-
-// stallTimeout ends a download that gets no further, as behind a proxy that hides a dead node. It
-// is added to the time that a restarted stream may need to repeat what has arrived.
-const stallTimeout = wire.BusyMax + 30*time.Second
-
-var errStalled = errors.New("the download has made no progress for over a minute: " +
-	"check the network and any proxy, and run the command again")
-
-// ReadValue writes a stored JSON document to w. If the stream breaks, it is reopened and the bytes
-// already written are skipped, unless the value has changed.
-func (c *Client) ReadValue(ctx context.Context, w io.Writer, request *apiv1.ReadValueRequest) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	began := time.Now()
-	stall := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
-	defer stall.Stop()
-	download := wire.Download{To: w}
-	resumed := false
-	received := 0 // in the current stream
-	err := Stream(ctx, c,
-		func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
-			download.Restart()
-			resumed = download.Written > 0
-			received = 0
-			return api.ReadValue(ctx, connect.NewRequest(request))
-		},
-		func(message *apiv1.ReadValueResponse) error {
-			if request.GetPartial() && resumed {
-				return errors.New("the connection was interrupted, and the partial results may have changed: run the command again")
-			}
-			received += len(message.GetData())
-			if received > download.Written {
-				stall.Stop() // the writer may be a pager
-				defer func() { stall.Reset(stallTimeout + time.Since(began)) }()
-			}
-			_, err := download.Write(message.GetData())
-			return err
-		})
-	if err != nil && context.Cause(ctx) == errStalled {
-		return errStalled
-	}
-	if err == nil && received < download.Written {
-		return errors.New("the value has become shorter during its download: read it again")
-	}
-	return err
 }
