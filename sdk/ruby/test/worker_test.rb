@@ -137,6 +137,14 @@ class WorkerTest < FanfoldTest
     assert_equal [seen.first], seen.uniq
   end
 
+  def test_a_result_passes_a_proxy_that_takes_turns_with_a_bad_backend
+    use_own_namespace
+    answers = [403, nil, 403, *([403, nil] * 1000)] # the first three split the batch
+    behind_proxy(->(body) { answers.shift if body.include?('"reports"') }) do |via|
+      with_worker({ "t" => ->(*) { 1 } }, via:) { assert_equal 1, client.result(client.submit("t")) }
+    end
+  end
+
   def test_a_revoked_token_ends_the_worker_at_once
     use_own_namespace
     polls = 0

@@ -107,9 +107,11 @@ module Fanfold
         return true if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
-        return false if (error.transient? && error.status != 200) || !probe(attempt.session)
+        return false if error.transient? && error.status != 200
 
+        probe(attempt.session) unless suspect?(attempt, error) # which confirm has done
         sleep [round, 4].min
+        return false if unreliable?
       end
     end
 
@@ -124,7 +126,7 @@ module Fanfold
         error = post(attempt.session, [report], retry_for: BUSY_SECONDS)
         return [error, false] unless suspect?(attempt, error)
       end
-      [error, Fanfold.now > @unreliable_until]
+      [error, !unreliable?]
     end
 
     # Returns whether an empty request passes.
@@ -133,6 +135,8 @@ module Fanfold
       @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
       error.nil?
     end
+
+    def unreliable? = Fanfold.now < @unreliable_until
 
     # Whether the report's content may have caused the error. What looks like a node's rejection needs
     # the same confirmation, because a proxy can send it too. A proxy's 200 is no rejection, so the
