@@ -717,7 +717,9 @@ internal sealed class Worker(
     // slow, because a proxy may block a client that causes many errors.
     private const int Confirmations = 3;
     private const int ConfirmationPauseMs = 250;
-    private const int UnreliableMs = 5000; // after an empty request was rejected, no content is blamed
+    // After an empty request was rejected, no content is blamed for this long. No further one is sent
+    // either, so that the report gets the turn of each backend.
+    private const int UnreliableMs = 5000;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -735,6 +737,7 @@ internal sealed class Worker(
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
+    private bool IsUnreliable => Now < Volatile.Read(ref unreliableUntil);
     private long LeaseMs => options.Lease > TimeSpan.Zero ? Connection.Millis(options.Lease) : DefaultLeaseMs;
     private int HeartbeatMs => (int)Math.Min(2000, LeaseMs / 6); // the lease must outlast two polls
 
@@ -928,7 +931,7 @@ internal sealed class Worker(
         var (_, error) = await PostAsync(of, [report]);
         // More uploads of a report that is too large would hold up the others.
         if (error is not FanfoldException { Status: not 413 }) return (error, true);
-        if (!IsSuspect(job, error)) return (error, false);
+        if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
         {
             if (await PostAsync(of, []) is { Error: null }) continue;
@@ -940,7 +943,7 @@ internal sealed class Worker(
             await Task.Delay(ConfirmationPauseMs);
             (_, error) = await PostAsync(of, [report]);
         }
-        return (error, IsSuspect(job, error) && Now > Volatile.Read(ref unreliableUntil));
+        return (error, IsSuspect(job, error) && !IsUnreliable);
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.

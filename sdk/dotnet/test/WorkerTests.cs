@@ -76,8 +76,9 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
-        // Empty requests follow a 403. In the end, one of them passes in a long series of rejections.
-        Queue<int?> outage = new([403, 403, 404, 200, 502, 403, null, 403, 403, 403]);
+        // In the end, the proxy takes turns among three backends, of which one is good.
+        int?[] turns = [403, null, 403];
+        Queue<int?> outage = new([404, 200, 502, .. Enumerable.Repeat(turns, 1000).SelectMany(turn => turn)]);
         await using var proxy = await StartProxy(app, report =>
         {
             if (report.Length > 9000) return 413;

@@ -137,11 +137,17 @@ class WorkerTest < FanfoldTest
     assert_equal [seen.first], seen.uniq
   end
 
-  def test_a_result_passes_a_proxy_that_takes_turns_with_a_bad_backend
+  def test_a_result_passes_a_proxy_that_takes_turns_with_bad_backends
     use_own_namespace
-    answers = [403, nil, 403, *([403, nil] * 1000)] # the first three split the batch
+    split = [404, nil, 404]
+    answers = []
     behind_proxy(->(body) { answers.shift if body.include?('"reports"') }) do |via|
-      with_worker({ "t" => ->(*) { 1 } }, via:) { assert_equal 1, client.result(client.submit("t")) }
+      with_worker({ "t" => ->(*) { 1 } }, via:) do
+        [split + ([404, nil] * 1000), split + ([403, nil] * 1000), [403, nil, 403] * 1000].each do |turns|
+          answers = turns
+          assert_equal 1, client.result(client.submit("t"))
+        end
+      end
     end
   end
 

@@ -3,7 +3,7 @@
 module Fanfold
   # Sends the reports of attempts. Those that end while a request is under way share the next one.
   # They stay together during an outage. If their request fails while an empty one passes, each gets a
-  # thread, so that one which never passes holds up no other. A worker's slots limit those threads.
+  # thread, so that the others overtake one that never passes. A worker's slots limit those threads.
   class Reporter
     BATCH_BYTES = 256 << 10
     MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
@@ -17,7 +17,9 @@ module Fanfold
     # slow, because a proxy may block a client that causes many errors.
     CONFIRMATIONS = 3
     CONFIRMATION_PAUSE = 0.25
-    UNRELIABLE_SECONDS = 5 # after an empty request was rejected, no content is blamed
+    # After an empty request was rejected, no content is blamed for this long. No further one is sent
+    # either, so that the report gets the turn of each backend.
+    UNRELIABLE_SECONDS = 5
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
@@ -79,8 +81,9 @@ module Fanfold
       reports = entries.map(&:report)
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
         return false if error.status == 413
-        # The outage may have ended just before the empty request.
-        return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
+
+        others_pass = !BUSY_STATUSES.include?(error.status) && !unreliable? && probe(session)
+        return !post(session, reports) if others_pass # the outage may have ended just before the probe
 
         warn_of(entries.first.attempt, error)
         sleep 0.5
@@ -107,11 +110,8 @@ module Fanfold
         return true if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
-        return false if error.transient? && error.status != 200
-
-        probe(attempt.session) unless suspect?(attempt, error) # which confirm has done
         sleep [round, 4].min
-        return false if unreliable?
+        return false unless error.status == 200
       end
     end
 
