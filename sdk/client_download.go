@@ -62,9 +62,9 @@ type download struct {
 	out          wire.Download
 	began        time.Time
 	deadline     time.Time     // the caller's, or zero
-	stallTimeout time.Duration // doubles with each stall, in case the link always pauses
+	stallTimeout time.Duration // doubles with each stall: the link may always pause
 	progress     func()
-	// arrived counts the bytes of the current response, and size those of the value in its messages.
+	// arrived counts the bytes of the current response, and size those of the value in it.
 	arrived, size int
 	longest       int   // of the earlier responses
 	hasAdvanced   bool  // the last response that had a part of the value was the longest so far

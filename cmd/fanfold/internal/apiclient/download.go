@@ -18,6 +18,7 @@ const (
 	// exceeds the time for which a call waits for a busy node, and doubles with each stall.
 	stallTimeout = wire.BusyMax + time.Minute
 	// maxStalls and maxBreaks limit the streams in a row that stall or break without new bytes.
+	// Breaks can come quickly, so they must also have lasted for stallTimeout.
 	maxStalls = 2
 	maxBreaks = 20
 )
@@ -28,7 +29,7 @@ var errNoProgress = errors.New("the download makes no progress: check the networ
 // ReadValue writes a stored JSON document to w. If the stream breaks or stalls, it is reopened and
 // the bytes already written are skipped, unless the value has changed.
 func (c *Client) ReadValue(ctx context.Context, w io.Writer, request *apiv1.ReadValueRequest) error {
-	d := download{request: request, out: wire.Download{To: w}, timeout: stallTimeout}
+	d := download{request: request, out: wire.Download{To: w}, timeout: stallTimeout, advanced: time.Now()}
 	for {
 		stalled, err := d.untilStalled(ctx, c)
 		switch {
@@ -52,7 +53,8 @@ type download struct {
 	timeout        time.Duration
 	received       int // in the current stream
 	resumed        bool
-	stalls, breaks int // since the last new bytes
+	advanced       time.Time // when new bytes last arrived
+	stalls, breaks int       // since then
 }
 
 func (d *download) untilStalled(ctx context.Context, c *Client) (stalled bool, err error) {
@@ -84,9 +86,10 @@ func (d *download) take(data []byte) error {
 	}
 	d.received += len(data)
 	if d.received > d.out.Written {
+		d.advanced = time.Now()
 		d.stalls, d.breaks = 0, 0
 	}
-	if d.breaks > maxBreaks {
+	if d.breaks > maxBreaks && time.Since(d.advanced) > stallTimeout {
 		return errNoProgress
 	}
 	_, err := d.out.Write(data)

@@ -16,20 +16,20 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// changingNode breaks its first stream after "0123", and has another value in the second.
+// changingNode breaks its first 30 streams after "0123", and then has a second value.
 type changingNode struct {
 	node
-	broken bool
+	breaks int
 	second string
 }
 
 func (n *changingNode) ReadValue(
 	_ context.Context, _ *connect.Request[apiv1.ReadValueRequest], out *connect.ServerStream[apiv1.ReadValueResponse],
 ) error {
-	if n.broken {
+	if n.breaks == 30 {
 		return out.Send(&apiv1.ReadValueResponse{Data: []byte(n.second)})
 	}
-	n.broken = true
+	n.breaks++
 	_ = out.Send(&apiv1.ReadValueResponse{Data: []byte("0123")})
 	return connect.NewError(connect.CodeUnavailable, errors.New("the stream broke"))
 }
