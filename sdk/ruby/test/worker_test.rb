@@ -143,7 +143,7 @@ class WorkerTest < FanfoldTest
     answers = []
     behind_proxy(->(body) { answers.shift if body.include?('"reports"') }) do |via|
       with_worker({ "t" => ->(*) { 1 } }, via:) do
-        [split + ([404, nil] * 1000), split + ([403, nil] * 1000), [403, nil, 403] * 1000].each do |turns|
+        [[404, nil, 404, 404] * 1000, split + ([403, nil] * 1000), [403, nil, 403] * 1000].each do |turns|
           answers = turns
           assert_equal 1, client.result(client.submit("t"))
         end

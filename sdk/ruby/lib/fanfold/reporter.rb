@@ -17,8 +17,8 @@ module Fanfold
     # slow, because a proxy may block a client that causes many errors.
     CONFIRMATIONS = 3
     CONFIRMATION_PAUSE = 0.25
-    # After an empty request was rejected, no content is blamed for this long. No further one is sent
-    # either, so that the report gets the turn of each backend.
+    # After an empty request was rejected, no content is blamed for this long. A report that is sent
+    # alone needs no further one meanwhile, so it gets the turn of each backend.
     UNRELIABLE_SECONDS = 5
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
@@ -81,9 +81,8 @@ module Fanfold
       reports = entries.map(&:report)
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
         return false if error.status == 413
-
-        others_pass = !BUSY_STATUSES.include?(error.status) && !unreliable? && probe(session)
-        return !post(session, reports) if others_pass # the outage may have ended just before the probe
+        # The outage may have ended just before the empty request.
+        return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
 
         warn_of(entries.first.attempt, error)
         sleep 0.5
@@ -95,23 +94,22 @@ module Fanfold
     def deliver_apart(entry, done)
       runner = Thread.current
       Thread.new do
-        deliver_alone(entry.attempt, entry.report) ? done.call(answered([entry])) : @queue.push(entry)
+        deliver_alone(entry.attempt, entry.report)
+        done.call(answered([entry]))
       rescue Exception => e # rubocop:disable Lint/RescueException
         runner.raise(e)
       end
     end
 
-    # Returns whether a node has answered the report or its replacement, or false if it is to join the
-    # queue again.
+    # Returns when a node has answered the report or its replacement.
     def deliver_alone(attempt, report)
       (1..).each do |round|
         error = post(attempt.session, [report])
         error, blamed = confirm(attempt, report, error)
-        return true if !error || (blamed && replace(attempt, report, error))
+        break if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
-        sleep [round, 4].min
-        return false unless error.status == 200
+        sleep [round / 2.0, 4].min
       end
     end
 
@@ -119,7 +117,8 @@ module Fanfold
     # large has been sent twice by now, and further uploads would hold up the others.
     def confirm(attempt, report, error)
       return [error, true] if error&.status == 413
-      return [error, false] unless suspect?(attempt, error) && CONFIRMATIONS.times.all? { probe(attempt.session) }
+      return [error, false] if !suspect?(attempt, error) || unreliable?
+      return [error, false] unless CONFIRMATIONS.times.all? { probe(attempt.session) }
 
       CONFIRMATIONS.times do
         sleep CONFIRMATION_PAUSE
