@@ -109,7 +109,8 @@ module Fanfold
         break if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
-        sleep [round / 2.0, 4].min
+        # Tries come in threes, because the first after a poll may always meet the same bad backend.
+        sleep(error.transient? || (round % 3).zero? ? [round / 2.0, 4].min : 0.1)
       end
     end
 
