@@ -16,7 +16,7 @@ module Fanfold
     # The two kinds do not alternate, in case the proxy takes turns among its backends. They are few and
     # slow, because a proxy may block a client that causes many errors.
     CONFIRMATIONS = 3
-    CONFIRMATION_PAUSE = 0.25
+    PAUSE = 0.25 # between two rejections
     # After an empty request was rejected, no content is blamed for this long. A report that is sent
     # alone needs no further one meanwhile, so it gets the turn of each backend.
     UNRELIABLE_SECONDS = 5
@@ -32,6 +32,7 @@ module Fanfold
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @uplink = Mutex.new
+      @turn = Mutex.new
       @next_warning = @unreliable_until = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
@@ -104,14 +105,19 @@ module Fanfold
     # Returns when a node has answered the report or its replacement.
     def deliver_alone(attempt, report)
       (1..).each do |round|
-        error = post(attempt.session, [report])
+        error = round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
         error, blamed = confirm(attempt, report, error)
         break if !error || (blamed && replace(attempt, report, error))
 
         warn_of(attempt, error)
         # Tries come in threes, because the first after a poll may always meet the same bad backend.
-        sleep(error.transient? || (round % 3).zero? ? [round / 2.0, 4].min : 0.1)
+        sleep [round / 2.0, 4].min if error.transient? || (round % 3).zero?
       end
+    end
+
+    # The threads share one pace of rejections, or many of them would keep a proxy's rate limit exceeded.
+    def post_in_turn(session, report)
+      @turn.synchronize { post(session, [report]).tap { |error| sleep PAUSE if error } }
     end
 
     # Returns the last error of a report, and whether its content is to blame. A report that is too
@@ -122,7 +128,7 @@ module Fanfold
       return [error, false] unless CONFIRMATIONS.times.all? { probe(attempt.session) }
 
       CONFIRMATIONS.times do
-        sleep CONFIRMATION_PAUSE
+        sleep PAUSE
         error = post(attempt.session, [report], retry_for: BUSY_SECONDS)
         return [error, false] unless suspect?(attempt, error)
       end

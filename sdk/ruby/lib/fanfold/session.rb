@@ -28,14 +28,15 @@ module Fanfold
       log_loss if id && id != response["session"]
       @id = response["session"]
       @renewed = sent
-      @outage = false
+      @outage_since = nil
       response
     rescue Error => e
       raise unless e.transient? || Connection.from_proxy?(e) || may_pass?(e)
 
-      Fanfold.log("waiting for the cluster: #{e.message}") unless @outage
-      @outage = true
-      sleep 0.1
+      Fanfold.log("waiting for the cluster: #{e.message}") unless @outage_since
+      @outage_since ||= Fanfold.now
+      # A failover is short. Later, quick polls would only keep a proxy's rate limit exceeded.
+      sleep(Fanfold.now - @outage_since < 2 ? 0.1 : [0.5, interval].min)
       nil
     end
 
