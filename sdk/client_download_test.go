@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,12 +61,12 @@ func TestReadResult_TimesOutOnlyWithoutProgress(t *testing.T) {
 
 // The timeout grows, so a node that always pauses gets its value through in the end.
 func TestReadResult_RestartsAStalledStreamBeforeTheDeadline(t *testing.T) {
-	for stalls, pause := range map[int]time.Duration{1: 2 * time.Hour, 1000: 100 * time.Second} {
+	for stalls, pause := range map[int64]time.Duration{1: 2 * time.Hour, 1000: 100 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			n := pipenet.New()
+			var streams atomic.Int64 // the handler of a stalled one still runs beside the next
 			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
-				if i == 4 && stalls > 0 {
-					stalls--
+				if i == 4 && streams.Add(1) <= stalls {
 					time.Sleep(pause)
 				}
 				return nil, nil
@@ -119,15 +120,15 @@ func TestReadResult_RecoversWithoutADeadline(t *testing.T) {
 	for _, fault := range []string{"stall", "break"} {
 		synctest.Test(t, func(t *testing.T) {
 			n := pipenet.New()
-			streams := 0
+			var streams atomic.Int64
 			serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
 				if i == 0 {
-					streams++
+					streams.Add(1)
 				}
-				switch {
-				case streams == 1 && i == 8 && fault == "stall":
+				switch stream := streams.Load(); {
+				case stream == 1 && i == 8 && fault == "stall":
 					time.Sleep(time.Hour)
-				case streams == 1 && i == 8, streams == 2:
+				case stream == 1 && i == 8, stream == 2:
 					return nil, notLeader("a:1")
 				}
 				time.Sleep(10 * time.Second)
