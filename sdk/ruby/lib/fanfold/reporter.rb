@@ -33,7 +33,7 @@ module Fanfold
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @uplink = Mutex.new
       @turn = Mutex.new
-      @next_warning = @unreliable_until = 0
+      @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
     end
@@ -116,8 +116,14 @@ module Fanfold
     end
 
     # The threads share one pace of rejections, or many of them would keep a proxy's rate limit exceeded.
+    # While some requests pass, a pause would only hold up the reports.
     def post_in_turn(session, report)
-      @turn.synchronize { post(session, [report]).tap { |error| sleep PAUSE if error } }
+      @turn.synchronize do
+        error = post(session, [report])
+        @rejected_in_a_row = error ? @rejected_in_a_row + 1 : 0
+        sleep PAUSE if @rejected_in_a_row > CONFIRMATIONS
+        error
+      end
     end
 
     # Returns the last error of a report, and whether its content is to blame. A report that is too
