@@ -30,7 +30,7 @@ type Preview struct {
 	Jobs, Skipped    uint64
 	Rejected, Warned uint64
 	Rejection        string // the last
-	Warning          string // the last
+	Warning          string // the last of the most harmful
 	Workflows        []*apiv1.BulkCount
 	Effects          []*apiv1.BulkEffect
 	KeyHolders       []string
@@ -99,11 +99,7 @@ func (p *Preview) addPage(call PreviewCall, q *apiv1.PreviewBulkRequest) error {
 	p.Rejected += page.GetRejected()
 	p.Rejection = cmp.Or(page.GetLastRejection(), p.Rejection)
 	p.Warned += page.GetWarned()
-	if p.action == "RETRY" {
-		p.Warning = retrywarning.Merge(p.Warning, page.GetLastWarning())
-	} else {
-		p.Warning = retrywarning.Pick(p.Warning, page.GetLastWarning())
-	}
+	p.Warning = retrywarning.Combine(p.Warning, page.GetLastWarning(), p.action == "RETRY")
 	p.KeyHolders = append(p.KeyHolders, page.GetEffects().GetKeyHolders()...)
 	p.Estimate = p.Estimate || page.GetEffects().GetEstimate()
 	p.Cutoff = page.GetCutoff()

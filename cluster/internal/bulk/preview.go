@@ -158,8 +158,8 @@ func (p page) rejectsRetry(c fsm.Candidate) bool {
 	return r != nil
 }
 
-// hasStuckCompensation reports whether the compensation job of a job has failed, was canceled or
-// is missing.
+// hasStuckCompensation reports whether the compensation job of a job has failed or was canceled,
+// or a stuck compensation is still owed to the job.
 func hasStuckCompensation(c fsm.Candidate) bool {
 	by, ok := c.CompensationJob()
 	return (ok && by.State().Ended() && by.State() != fsm.JobSuccess) || c.OwedCompensation()
@@ -173,11 +173,7 @@ func (p page) warn(c fsm.Candidate, warning string) {
 	p.res.Warned++
 	id := c.ID.String()
 	text := "job " + id + ": " + strings.TrimPrefix(warning, "job "+id+" was ")
-	if p.Action == fsmpb.Bulk_RETRY {
-		p.res.LastWarning = retrywarning.Merge(p.res.LastWarning, text)
-	} else {
-		p.res.LastWarning = retrywarning.Pick(p.res.LastWarning, text)
-	}
+	p.res.LastWarning = retrywarning.Combine(p.res.LastWarning, text, p.Action == fsmpb.Bulk_RETRY)
 }
 
 // warning returns what the effects do not say about a selected job, or "".

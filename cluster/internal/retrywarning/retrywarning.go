@@ -17,23 +17,31 @@ const (
 // IfCompensated begins the TEXT for a job that is rejected until its compensation has finished.
 const IfCompensated = "once its compensation has finished, "
 
-// Pick returns the later warning, unless the earlier one weighs more.
-func Pick(earlier, later string) string {
+// Combine returns the warning that stands for both. If isRetry, it also names other jobs.
+func Combine(earlier, later string, isRetry bool) string {
+	if isRetry {
+		return merge(earlier, later)
+	}
+	return pick(earlier, later)
+}
+
+// pick returns the later warning, unless the earlier one weighs more.
+func pick(earlier, later string) string {
 	if later == "" || (earlier != "" && weight(later) < weight(earlier)) {
 		return earlier
 	}
 	return later
 }
 
-// Merge is Pick, but its result also names other jobs that have a warning, harmful ones first. The
+// merge is pick, but its result also names other jobs that have a warning, harmful ones first. The
 // warnings of retries differ in weight, as for a fork that has failed and one that has paid. Both
-// arguments may be results of Merge.
-func Merge(earlier, later string) string {
+// arguments may be results of merge.
+func merge(earlier, later string) string {
 	if earlier == "" || later == "" {
 		return cmp.Or(earlier, later)
 	}
 	shown, hidden := later, earlier
-	if Pick(earlier, later) == earlier {
+	if pick(earlier, later) == earlier {
 		shown, hidden = earlier, later
 	}
 	text, kept := split(shown)
