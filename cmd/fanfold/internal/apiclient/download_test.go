@@ -3,17 +3,13 @@ package apiclient
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
 // changingNode breaks its first 30 streams after "0123", and then has a second value.
@@ -50,31 +46,19 @@ func (n *stuckNode) ReadValue(
 	return connect.NewError(connect.CodeUnavailable, errors.New("the stream broke"))
 }
 
-// readValueFrom reads a value from a node, with a deadline of an hour. It must run in a bubble.
-func readValueFrom(t *testing.T, n apiv1connect.FanfoldHandler) (string, error) {
-	network := pipenet.New()
-	defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
-	defer network.Close()
-	listener, err := network.Listen("a:1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, handler := apiv1connect.NewFanfoldHandler(n)
-	go http.Serve(listener, handler)
-	c := New([]string{"a:1"})
-	defer c.Close()
-	c.http.By.Transport = &http.Transport{DialContext: network.Dialer("cli")}
+// readValue reads a value, with a deadline of an hour.
+func readValue(t *testing.T, c *Client) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	var b strings.Builder
-	err = c.ReadValue(ctx, &b, new(apiv1.ReadValueRequest))
+	err := c.ReadValue(ctx, &b, new(apiv1.ReadValueRequest))
 	return b.String(), err
 }
 
 func TestReadValue_DoesNotJoinTwoValues(t *testing.T) {
 	for second, changed := range map[string]bool{"0123456789": false, "abcdefghij": true, "012": true} {
-		synctest.Test(t, func(t *testing.T) {
-			got, err := readValueFrom(t, &changingNode{second: second})
+		withNode(t, &changingNode{second: second}, func(t *testing.T, c *Client) {
+			got, err := readValue(t, c)
 			if (err != nil) != changed || (!changed && got != second) {
 				t.Errorf("with %q in the second stream: got %q, %v", second, got, err)
 			}
@@ -84,8 +68,8 @@ func TestReadValue_DoesNotJoinTwoValues(t *testing.T) {
 
 func TestReadValue_GivesUpWithoutProgress(t *testing.T) {
 	for _, stalls := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
-			if _, err := readValueFrom(t, &stuckNode{stalls: stalls}); !strings.Contains(err.Error(), "no progress") {
+		withNode(t, &stuckNode{stalls: stalls}, func(t *testing.T, c *Client) {
+			if _, err := readValue(t, c); !strings.Contains(err.Error(), "no progress") {
 				t.Errorf("stalls is %t: %v", stalls, err)
 			}
 		})

@@ -37,6 +37,11 @@ func (n *searchingNode) ListJobs(
 }
 
 func withSearchingNode(t *testing.T, test func(*testing.T, *Client)) {
+	withNode(t, new(searchingNode), test)
+}
+
+// withNode runs a test in a bubble, with a client of one node.
+func withNode(t *testing.T, n apiv1connect.FanfoldHandler, test func(*testing.T, *Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := pipenet.New()
 		defer time.Sleep(time.Second) // net/http lingers on a connection whose request was cut off
@@ -45,7 +50,7 @@ func withSearchingNode(t *testing.T, test func(*testing.T, *Client)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, handler := apiv1connect.NewFanfoldHandler(new(searchingNode))
+		_, handler := apiv1connect.NewFanfoldHandler(n)
 		go http.Serve(listener, handler)
 		c := New([]string{"slow:1"})
 		defer c.Close()
