@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 require "json"
+require "monitor"
 require "net/http"
 require "openssl"
 require "securerandom"
@@ -13,6 +14,7 @@ require_relative "fanfold/batcher"
 require_relative "fanfold/client"
 require_relative "fanfold/attempt"
 require_relative "fanfold/prefetch"
+require_relative "fanfold/body_limit"
 require_relative "fanfold/reporter"
 require_relative "fanfold/session"
 require_relative "fanfold/worker"

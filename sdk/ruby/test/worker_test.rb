@@ -89,14 +89,15 @@ class WorkerTest < FanfoldTest
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
-        assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
+        2.times { assert_match "HTTP 413", exhaust(client.submit("t", 1)).message }
         assert_match "the report was rejected", exhaust(client.submit("t", 2)).message
         assert_equal "late", client.result(client.submit("t", 3))
       end
     end
-    assert_equal [0, 1, 2, 3], runs
-    assert_equal({ 413 => 2, 403 => 6 }, rejected.tally) # a proxy may block a client that causes many more
-    assert_equal 2, @log.string.scan("counts as failed").size
+    assert_equal [0, 1, 1, 2, 3], runs
+    # A proxy may block a client that causes many more errors. The body limit is confirmed only once.
+    assert_equal({ 413 => 13 + 2, 403 => 6 }, rejected.tally)
+    assert_equal 3, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
@@ -151,6 +152,57 @@ class WorkerTest < FanfoldTest
     end
   end
 
+  def test_a_result_passes_backends_with_different_body_limits
+    use_own_namespace
+    turns = [413, 413, 413, nil].cycle.first(100)
+    behind_proxy(->(body) { turns.shift if body.size > 9000 }) do |via|
+      with_worker({ "t" => ->(*) { "x" * 9000 } }, via:) do
+        5.times { assert_equal 9000, client.result(client.submit("t")).size }
+      end
+    end
+  end
+
+  # The third upload hangs, as on a slow link.
+  def test_a_shutdown_fails_a_result_that_is_too_large_instead_of_abandoning_it
+    use_own_namespace
+    uploads = 0
+    id = client.submit("t")
+    stopped = false
+    reject = lambda do |body|
+      next if body.size < 9000
+
+      eventually { stopped } if (uploads += 1) >= 3
+      413
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { "x" * 9000 } }, via:) { eventually { uploads >= 3 } }
+    end
+    stopped = true
+    assert_match "HTTP 413", exhaust(id).message
+  end
+
+  # A rate limit that counts denied requests would otherwise stay exceeded until the lease has ended.
+  # A slow machine only sends fewer requests.
+  def test_polls_and_reports_slow_down_in_a_long_outage
+    use_own_namespace
+    client.submit("t")
+    began = nil
+    polls = late_reports = 0
+    reject = lambda do |body|
+      began ||= Fanfold.now if body.include?("result")
+      next if !began || Fanfold.now > began + 7
+
+      polls += 1 if body.include?("waitMs")
+      late_reports += 1 if body.include?("result") && Fanfold.now > began + 4
+      [503, "NO_LEADER"]
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { 1 } }, via:) { eventually { began && Fanfold.now > began + 7 } }
+    end
+    assert_operator late_reports, :<=, 4
+    assert_operator polls, :<=, 23
+  end
+
   def test_a_revoked_token_ends_the_worker_at_once
     use_own_namespace
     polls = 0
@@ -199,13 +251,13 @@ class WorkerTest < FanfoldTest
     use_own_namespace
     answers = [[403, "FORBIDDEN"], [409, "STALE"]]
     reject = lambda do |body|
-      next [413, "TOO_LARGE"] if body.include?("large") && answers.any?
+      next 403 if body.include?("blocked") && answers.any?
 
       answers.shift if body.include?("was rejected")
     end
     runs = 0
     behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(*) { (runs += 1) == 1 ? "large" : answers.size } }, via:) do
+      with_worker({ "t" => ->(*) { (runs += 1) == 1 ? "blocked" : answers.size } }, via:) do
         assert_equal 0, client.result(client.submit("t"))
       end
     end

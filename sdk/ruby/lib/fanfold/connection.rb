@@ -44,6 +44,9 @@ module Fanfold
     # another's handshake. Net::HTTP reopens a stale connection after it has been given the request.
     def busy? = !@idle.empty? && !@answered.nil? && Fanfold.now - @answered < 1
 
+    # The seconds since a request last passed.
+    def silent_for = @answered ? Fanfold.now - @answered : 0.0
+
     # A tracer wraps Net::HTTP to add the calling thread's traceparent header, which a node gives only
     # to a job that is sent alone.
     def traced?

@@ -20,6 +20,10 @@ module Fanfold
     # After an empty request was rejected, no content is blamed for this long. A report that is sent
     # alone needs no further one meanwhile, so it gets the turn of each backend.
     UNRELIABLE_SECONDS = 5
+    # When not even a poll has passed for this long, retries could keep a proxy's rate limit exceeded
+    # until the lease has ended. So each failed request is followed by a pause.
+    OUTAGE_SECONDS = 3
+    OUTAGE_PAUSE = 1
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
@@ -33,6 +37,7 @@ module Fanfold
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @uplink = Mutex.new
       @turn = Mutex.new
+      @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
       @unanswered = {}.compare_by_identity # entries by attempt
@@ -80,6 +85,9 @@ module Fanfold
     # whose report is dropped runs again, so this outlasts a proxy that rejects everything.
     def deliver_together(session, entries)
       reports = entries.map(&:report)
+      # Later reports must not wait here for the upload of a rejected one.
+      return false if @uplink.locked? && reports.sum(&:bytesize) > BATCH_BYTES
+
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
         return false if error.status == 413
         # The outage may have ended just before the empty request.
@@ -126,10 +134,12 @@ module Fanfold
       end
     end
 
-    # Returns the last error of a report, and whether its content is to blame. A report that is too
-    # large has been sent twice by now, and further uploads would hold up the others.
+    # Returns the last error of a report, and whether its size or content is to blame.
     def confirm(attempt, report, error)
-      return [error, true] if error&.status == 413
+      if error&.status == 413
+        error = @body_limit.confirm(attempt, report.bytesize, error) { post(attempt.session, [report]) }
+        return [error, true] if error&.status == 413
+      end
       return [error, false] if !suspect?(attempt, error) || unreliable?
       return [error, false] unless CONFIRMATIONS.times.all? { probe(attempt.session) }
 
@@ -200,8 +210,12 @@ module Fanfold
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
       _, response = limited(body.bytesize) { @connection.request("/v1/worker/report", body) }
       Connection.expect_from_node(response, "rejected")
+      @body_limit.passed(reports.sum(&:bytesize))
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
       response["rejected"].empty?
+    rescue Error
+      sleep OUTAGE_PAUSE if @connection.silent_for > OUTAGE_SECONDS
+      raise
     end
 
     # Without this warning, the job would seem to hang in its handler.

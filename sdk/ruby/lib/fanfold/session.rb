@@ -19,6 +19,11 @@ module Fanfold
 
     def expired? = Fanfold.now > @renewed + @lease
 
+    # The time between two polls when an outage or a shutdown has lasted that many seconds. Most are
+    # short. Later, quick polls would only use up a proxy's rate limit. The time varies, because a
+    # report that is retried in step with the polls would always meet the same backend.
+    def pace(elapsed) = [(elapsed / 4.0).clamp(0.1, rand(0.5..0.7)), interval].min
+
     # Returns the response, or nil during an outage. A poll is also a heartbeat.
     def poll(running, wait)
       sent = Fanfold.now
@@ -35,8 +40,7 @@ module Fanfold
 
       Fanfold.log("waiting for the cluster: #{e.message}") unless @outage_since
       @outage_since ||= Fanfold.now
-      # A failover is short. Later, quick polls would only keep a proxy's rate limit exceeded.
-      sleep(Fanfold.now - @outage_since < 2 ? 0.1 : [0.5, interval].min)
+      sleep pace(Fanfold.now - @outage_since)
       nil
     end
 

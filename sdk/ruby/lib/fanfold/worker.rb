@@ -90,7 +90,7 @@ module Fanfold
       raise @failure if @failure
 
       previous = @session.id
-      response = @session.poll(held.map(&:lease), @stopping_since ? 0.1 : @session.interval)
+      response = @session.poll(held.map(&:lease), @stopping_since ? @session.pace(stopping_for) : @session.interval)
       return unless response
 
       reason = @session.id == previous ? :canceled : :lost
