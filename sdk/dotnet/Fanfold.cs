@@ -561,9 +561,14 @@ internal sealed class Connection : IDisposable
 
     // Uses GET without a request. The response is undefined for the status 202.
     internal async Task<JsonElement> SendAsync(
-        string path, object? request, TimeSpan retryFor, CancellationToken cancel, bool blocking = false)
+        string path, object? request, TimeSpan retryFor, CancellationToken cancel, bool blocking = false) =>
+        await SendBodyAsync(path, request is null ? null : Encode(request), retryFor, cancel, blocking);
+
+    internal async Task<JsonElement> SendBodyAsync(
+        string path, byte[]? body, TimeSpan retryFor, CancellationToken cancel, bool blocking = false,
+        RetryPace? pace = null)
     {
-        var (body, began) = (request is null ? null : Encode(request), Environment.TickCount64);
+        var began = Environment.TickCount64;
         var unknown = false;
         for (var tries = 0; ; tries++)
         {
@@ -585,6 +590,7 @@ internal sealed class Connection : IDisposable
                 if (!e.Transient) throw;
                 if (Environment.TickCount64 - began >= retryFor.TotalMilliseconds) throw new FanfoldException("OUTCOME_UNKNOWN", e.Message, e);
                 await Task.Delay(20 * Math.Min(tries, 25), cancel);
+                if (pace is not null) await pace.WaitAsync(cancel);
             }
         }
     }
@@ -684,6 +690,124 @@ internal sealed class Connection : IDisposable
     }
 }
 
+// Lets a worker's reports share one pace of retries. If each retried at its own, they could keep a proxy's
+// rate limit exceeded until the lease has ended. Each request that passes lets a few retries through
+// at once, so one bad backend delays nothing, and the end of an outage causes no burst.
+internal sealed class RetryPace
+{
+    private const int RetriesPerPass = 4;
+    private const int PauseStepMs = 50;
+    private const int MaxPauseMs = 1000;
+    private readonly SemaphoreSlim turn = new(1), earned = new(0);
+    private int pauseMs;
+
+    internal void Passed()
+    {
+        // One pass does not show that a rate limit has room again.
+        Volatile.Write(ref pauseMs, Volatile.Read(ref pauseMs) / 2);
+        if (earned.CurrentCount <= RetriesPerPass) earned.Release(RetriesPerPass);
+    }
+
+    internal async Task WaitAsync(CancellationToken cancel)
+    {
+        await turn.WaitAsync(cancel);
+        try
+        {
+            if (await earned.WaitAsync(Volatile.Read(ref pauseMs), cancel)) return;
+            if (Volatile.Read(ref pauseMs) < MaxPauseMs) Interlocked.Add(ref pauseMs, PauseStepMs);
+        }
+        finally
+        {
+            turn.Release();
+        }
+    }
+}
+
+// Finds out whether a report is too large for every route to the cluster. One response 413 does not
+// show that, because a proxy's backends can have different limits. A worker's reports share the
+// evidence, so that a limit costs repeated uploads only until it is known.
+internal sealed class BodyLimit
+{
+    private const int Confirmations = 12; // rejections of a size or a smaller one, without a pass in between
+    private const int Reconfirmations = 6; // once some size is known to be too large, since each one occupies slots
+    // The later tries slow down, because a proxy may block a client that causes many errors.
+    private const int QuickTries = 2;
+    private const int PauseStepMs = 500;
+    private const int MaxPauseMs = 2000;
+    // An attempt that must end is given this long. It then fails, or its work would be repeated.
+    private const int GraceMs = 1000;
+    private readonly SemaphoreSlim turn = new(1);
+    private readonly Lock guard = new();
+    private List<int> rejected = []; // the smallest sizes
+    private volatile int needed = Confirmations;
+
+    internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
+
+    internal void Passed(int bytes)
+    {
+        lock (guard)
+        {
+            if (rejected.RemoveAll(size => size <= bytes) > 0) needed = Confirmations;
+        }
+    }
+
+    // Takes the error 413 of a report, and repeats its upload. The result is again an error 413 if the
+    // report counts as too large.
+    internal async Task<Exception?> ConfirmAsync(
+        int bytes, Exception? error, Func<CancellationToken, Task<Exception?>> upload, Func<bool> mustEnd)
+    {
+        if (Rejections(bytes) >= needed) return error;
+        using var abort = new CancellationTokenSource();
+        var uploads = RepeatAsync(bytes, error, upload, abort.Token);
+        while (!uploads.IsCompleted && !mustEnd()) await Task.WhenAny(uploads, Task.Delay(100));
+        abort.CancelAfter(GraceMs);
+        try
+        {
+            return await uploads;
+        }
+        catch (OperationCanceledException)
+        {
+            return error;
+        }
+    }
+
+    private async Task<Exception?> RepeatAsync(
+        int bytes, Exception? error, Func<CancellationToken, Task<Exception?>> upload, CancellationToken abort)
+    {
+        await turn.WaitAsync(abort);
+        try
+        {
+            while (IsExceeded(error) && !IsConfirmedBy(bytes))
+            {
+                await Task.Delay(Math.Clamp((Rejections(bytes) - QuickTries) * PauseStepMs, 0, MaxPauseMs), abort);
+                error = await upload(abort);
+                if (error is not null) abort.ThrowIfCancellationRequested();
+            }
+            return error;
+        }
+        finally
+        {
+            turn.Release();
+        }
+    }
+
+    // Records a rejection, and returns whether its size now counts as too large.
+    private bool IsConfirmedBy(int bytes)
+    {
+        lock (guard)
+        {
+            rejected = [.. rejected.Append(bytes).Order().Take(Confirmations)];
+            if (rejected.Count == Confirmations) needed = Reconfirmations;
+            return Rejections(bytes) >= needed;
+        }
+    }
+
+    private int Rejections(int bytes)
+    {
+        lock (guard) return rejected.Count(size => size <= bytes);
+    }
+}
+
 internal sealed record Handler(
     string Name, string Queue, Func<IServiceProvider, ValueCodec, JsonElement, JobContext, Task<byte[]>> Run);
 
@@ -730,10 +854,13 @@ internal sealed class Worker(
     private readonly Connection nodes = new(options, options.WorkerToken ?? options.Token);
     private readonly ValueCodec values = new(options, new WarningLog(logger));
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
+    private readonly RetryPace pace = new();
+    private readonly BodyLimit bodyLimit = new();
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
     private (string Code, long Time)? loggedFailure;
+    private long? outageSince;
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
@@ -796,6 +923,8 @@ internal sealed class Worker(
             {
                 Poll(queues);
                 loggedFailure = null;
+                outageSince = null;
+                pace.Passed();
             }
             catch (Exception e) // one that left the worker would stop the host, and the web site with it
             {
@@ -814,8 +943,15 @@ internal sealed class Worker(
             if (temporary) logger.LogWarning("Waiting for the cluster: {Reason}", failure.Message);
             else logger.LogError(failure, "The worker gets no jobs, and keeps trying: {Reason}", failure.Message);
         }
-        Thread.Sleep(temporary ? 100 : 1000);
+        outageSince ??= Now;
+        Thread.Sleep(temporary ? PollPaceMs(Now - outageSince.Value) : 1000);
     }
+
+    // The time between two polls when an outage or a shutdown has lasted this long. Most are short.
+    // Later, quick polls would only use up a proxy's rate limit. The time varies, because a report that is
+    // retried in step with the polls would always meet the same backend.
+    private int PollPaceMs(long elapsedMs) =>
+        (int)Math.Min(Math.Clamp(elapsedMs / 4, 100, Random.Shared.Next(500, 700)), HeartbeatMs);
 
     // A poll is also a heartbeat.
     private void Poll(Dictionary<string, int> queues)
@@ -833,7 +969,7 @@ internal sealed class Worker(
             isolate = true,
             running = held.Keys,
             ttlMs = LeaseMs,
-            waitMs = StoppingFor < 0 ? HeartbeatMs : 100,
+            waitMs = StoppingFor < 0 ? HeartbeatMs : PollPaceMs(StoppingFor),
         }).Deserialize<Polled>(Connection.Wire);
         if (polled?.Session is null) throw new FanfoldException("HTTP", "the response is not from a node");
         var opened = polled.Session != session;
@@ -920,17 +1056,24 @@ internal sealed class Worker(
         {
             if (blamed && await ReplaceAsync(of, running.Task, report, error)) break;
             WarnOfUnsentReport(running.Task, error);
-            await Task.Delay(500);
+            await Task.Delay(Random.Shared.Next(250, 750)); // not in step with the polls
+            await pace.WaitAsync(default);
         }
         held.TryRemove(running.Task.Lease, out _);
     }
 
-    // Sends a report. If that is rejected, it returns the error, and whether the content is to blame.
+    // Sends a report. If that is rejected, it returns the error, and whether its size or content is to blame.
     private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, JobContext job, object report)
     {
         var (_, error) = await PostAsync(of, [report]);
-        // More uploads of a report that is too large would hold up the others.
-        if (error is not FanfoldException { Status: not 413 }) return (error, true);
+        if (BodyLimit.IsExceeded(error))
+        {
+            error = await bodyLimit.ConfirmAsync(
+                EncodeReports(of, [report]).Length, error,
+                upload: async abort => (await PostAsync(of, [report], abort)).Error,
+                mustEnd: () => job.Stopped != StopReason.None || StoppingFor >= 0);
+        }
+        if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
         {
@@ -972,21 +1115,30 @@ internal sealed class Worker(
     }
 
     // There is no error if a node has answered, even that the session has ended, or if the worker has.
-    private async Task<(bool Accepted, Exception? Error)> PostAsync(string of, object[] reports)
+    private async Task<(bool Accepted, Exception? Error)> PostAsync(
+        string of, object[] reports, CancellationToken? abort = null)
     {
         try
         {
-            var request = new { session = of, options.Namespace, reports };
-            var response = await nodes.SendAsync("/v1/worker/report", request, QuietRetries, ended.Token);
-            return Connection.Member(response, "rejected") is { ValueKind: JsonValueKind.Array } rejected
-                ? (rejected.GetArrayLength() == 0, null)
-                : (false, new FanfoldException("HTTP", "the response is not from a node") { Status = 200 });
+            var body = EncodeReports(of, reports);
+            var cancel = abort ?? ended.Token;
+            var response = await nodes.SendBodyAsync("/v1/worker/report", body, QuietRetries, cancel, pace: pace);
+            if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
+            {
+                return (false, new FanfoldException("HTTP", "the response is not from a node") { Status = 200 });
+            }
+            pace.Passed();
+            bodyLimit.Passed(body.Length);
+            return (rejected.GetArrayLength() == 0, null);
         }
         catch (Exception e)
         {
             return (false, ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e);
         }
     }
+
+    private byte[] EncodeReports(string of, object[] reports) =>
+        Connection.Encode(new { session = of, options.Namespace, reports });
 
     // Without this warning, the job would seem to hang in its handler.
     private void WarnOfUnsentReport(Assignment task, Exception why)

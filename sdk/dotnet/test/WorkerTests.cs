@@ -76,12 +76,17 @@ internal static class WorkerTests
     public static async Task AReportThatAProxyRejectsDoesNotRepeatTheWork(App app)
     {
         List<int> runs = [];
+        var uploads = 0;
         // In the end, the proxy takes turns among three backends, of which one is good.
         int?[] turns = [403, null, 403];
         Queue<int?> outage = new([404, 200, 502, .. Enumerable.Repeat(turns, 1000).SelectMany(turn => turn)]);
         await using var proxy = await StartProxy(app, report =>
         {
-            if (report.Length > 9000) return 413;
+            if (report.Length > 9000)
+            {
+                uploads++;
+                return 413;
+            }
             if (report.Contains("xxxxx")) return 403;
             return runs.Count == 2 && outage.TryDequeue(out var status) ? status : null;
         });
@@ -95,9 +100,59 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 5)));
-        Check.Equal([9000, 1, 5], runs);
-        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 2);
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9500)));
+        Check.Equal([9000, 1, 5, 9500], runs);
+        Check.Equal(12 + 1, uploads); // the body limit is confirmed only once
+        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 3);
         Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
+    }
+
+    public static async Task AResultPassesBackendsWithDifferentBodyLimits(App app)
+    {
+        var uploads = 0;
+        await using var proxy = await StartProxy(app, report => report.Length > 9000 && ++uploads % 4 > 0 ? 413 : null);
+        var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        for (var i = 0; i < 5; i++)
+        {
+            Check.Equal(9000, (await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)))?.Length);
+        }
+    }
+
+    // The second upload hangs, as on a slow link.
+    public static async Task AShutdownFailsAResultThatIsTooLargeInsteadOfAbandoningIt(App app)
+    {
+        var uploads = 0;
+        using var failed = new ManualResetEventSlim();
+        await using var proxy = await StartProxy(app, report =>
+        {
+            if (report.Length < 9000) return null;
+            if (Interlocked.Increment(ref uploads) > 1) failed.Wait(TimeSpan.FromMinutes(2));
+            return 413;
+        });
+        var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        var id = await app.Jobs.EnqueueAsync(type, 9000);
+        await Check.Eventually(() => uploads > 1);
+        app.Lifetime.StopApplication();
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(id));
+        failed.Set();
+    }
+
+    // A rate limit that counts denied requests would otherwise stay exceeded until the lease has ended.
+    public static async Task ReportsShareOnePaceOfRetriesInAnOutage(App app)
+    {
+        var (reports, polls, runs) = (0, 0, 0);
+        int? RejectReport(string body) => polls < 10 && Interlocked.Increment(ref reports) > 0 ? 503 : null;
+        int? RejectPoll() => reports > 0 && Interlocked.Increment(ref polls) < 10 ? 503 : null;
+        await using var proxy = await StartProxy(app, RejectReport, RejectPoll);
+        var type = app.Handle(new JobType<int>("count"), _ => Interlocked.Increment(ref runs));
+        List<string> ids = [];
+        while (ids.Count < app.Options.WorkerCount) ids.Add(await app.Jobs.EnqueueAsync(type, 0));
+        await app.StartAsync();
+        foreach (var id in ids) await app.Jobs.ResultAsync<int>(id);
+        Check.Equal(ids.Count, runs);
+        Check.Equal(true, reports < 5 * ids.Count, $"whether {reports} requests are few");
     }
 
     public static async Task AReportThatNeverArrivesIsHeldUntilItsJobIsCanceled(App app)
@@ -120,11 +175,11 @@ internal static class WorkerTests
     public static async Task AnAttemptCountsAsFailedOnlyIfANodeHasAcceptedThat(App app)
     {
         await using var proxy = await StartProxy(app, report =>
-            report.Contains("large") ? 413 : report.Contains("could not be reported") ? 409 : null);
+            report.Contains("blocked") ? 403 : report.Contains("could not be reported") ? 409 : null);
         var runs = 0;
-        var type = app.Handle(new JobType<int>("text"), _ => ++runs == 1 ? "large" : "small");
+        var type = app.Handle(new JobType<int>("text"), _ => ++runs == 1 ? "blocked" : "allowed");
         await app.StartAsync();
-        Check.Equal("small", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 0)));
+        Check.Equal("allowed", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 0)));
         Check.Equal(false, app.Logged.Any(line => line.Contains("counts as failed")));
     }
 
@@ -140,8 +195,9 @@ internal static class WorkerTests
         await Check.Eventually(() => app.Logged.Any(line => line.Contains("1 unreported jobs") && line.Contains(id)));
     }
 
-    // The proxy answers a report with the status that reject returns for its body.
-    private static async Task<WebApplication> StartProxy(App app, Func<string, int?> reject)
+    // The proxy answers a report with the status that reject returns for its body, and a poll likewise.
+    private static async Task<WebApplication> StartProxy(
+        App app, Func<string, int?> reject, Func<int?>? rejectPoll = null)
     {
         var node = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         node.BaseAddress = new("http://" + app.Options.Address);
@@ -153,9 +209,11 @@ internal static class WorkerTests
         {
             const string Json = "application/json";
             var body = await new StreamReader(request.Body).ReadToEndAsync();
-            if (path.EndsWith("report") && reject(body) is { } status)
+            var rejection = path.EndsWith("report") ? reject(body) : null;
+            if (path.EndsWith("poll")) rejection = rejectPoll?.Invoke();
+            if (rejection is { } status)
             {
-                var code = status switch { 403 => "FORBIDDEN", 409 => "STALE", _ => "NO_ROUTE" };
+                var code = status switch { 403 => "FORBIDDEN", 409 => "STALE", 503 => "NO_LEADER", _ => "NO_ROUTE" };
                 return Results.Text(status == 413 ? "[]" : $$"""{"code": "{{code}}"}""", Json, null, status);
             }
             using var response = request.Method == "GET"
