@@ -11,6 +11,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // chunkTimeout is how long one chunk of a result is retried before the upload starts over. The
@@ -36,10 +37,13 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
 		for began := time.Now(); ; {
 			err := c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-				req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
-				req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
-				_, err := api.PutChunk(ctx, req)
-				return err
+				put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
+				return conn.PastBodyLimit(func() error {
+					req := connect.NewRequest(put)
+					req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
+					_, err := api.PutChunk(ctx, req)
+					return err
+				})
 			})
 			if !errors.Is(err, context.DeadlineExceeded) || !wanted() || time.Since(began) > chunkTimeout {
 				return err

@@ -145,6 +145,9 @@ func (c *connector) failed(ctx context.Context, base string, err error) error {
 	if v.final && !errors.Is(v.err, ErrLeaseLost) {
 		return v.err
 	}
+	if _, fromNode := errors.AsType[*APIError](v.err); !fromNode {
+		v.after += c.client.router.RefusalPause(base, c.session.outage.duration())
+	}
 	c.pause.wait(ctx, v)
 	return nil
 }
@@ -314,6 +317,7 @@ func (s *session) receiveBetweenHellos(l *workLink, m *apiv1.WorkResponse) error
 type outage struct {
 	mu    sync.Mutex // guards what follows
 	timer *time.Timer
+	began time.Time
 	last  error
 }
 
@@ -324,13 +328,23 @@ func (o *outage) begins(warn func(last error)) {
 	if o.timer != nil {
 		return
 	}
-	o.last = nil
+	o.began, o.last = time.Now(), nil
 	o.timer = time.AfterFunc(outageWarning, func() {
 		o.mu.Lock()
 		last := o.last
 		o.mu.Unlock()
 		warn(last)
 	})
+}
+
+// duration is 0 if there is no outage.
+func (o *outage) duration() time.Duration {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.timer == nil {
+		return 0
+	}
+	return time.Since(o.began)
 }
 
 func (o *outage) failed(err error) {

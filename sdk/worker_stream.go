@@ -15,6 +15,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // warnOutage warns that the worker is running but has no leader.
@@ -411,13 +412,14 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Lock()
 	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
 	s.mu.Unlock()
-	return s.worker.client.router.Poll(p.ctx, p.base, false, func(ctx context.Context, _ time.Duration) error {
+	send := func(ctx context.Context, _ time.Duration) error {
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
 		if err == nil {
 			s.receive(res.Msg)
 		}
 		return err
-	})
+	}
+	return conn.PastBodyLimit(func() error { return s.worker.client.router.Poll(p.ctx, p.base, false, send) })
 }
 
 // CloseRequest ends the poll after a goodbye.

@@ -95,6 +95,20 @@ func proxyErrors(status int) func(*world) {
 	}
 }
 
+// A proxy takes turns among three backends, and only one of them accepts a large request. No result
+// is lost, whether it travels in its report or in chunks.
+func proxyBodyLimits(w *world) {
+	const limit = 20 << 10
+	var requests pathCounter
+	w.useProxy(proxyFaults{status: http.StatusRequestEntityTooLarge, minBytes: limit, rejects: func(path string) bool {
+		return requests.add(path)%3 > 0
+	}})
+	w.startWorker()
+	for _, text := range []string{`"` + strings.Repeat("x", limit) + `"`, chunkedText} {
+		w.wantResult(w.submit("echo", text), text)
+	}
+}
+
 // pathCounter counts requests or responses by their path.
 type pathCounter struct {
 	mu     sync.Mutex
@@ -117,6 +131,8 @@ type proxyFaults struct {
 	loses   func(path string) bool // the node acts, and the proxy answers 502
 	rejects func(path string) bool // the node sees nothing, and the proxy answers with status
 	status  int
+	// minBytes is the size below which a request is never rejected.
+	minBytes int
 }
 
 const proxyPrefix = "/fanfold"
@@ -153,7 +169,7 @@ func newProxy(w *world, node string, faults proxyFaults) *httptest.Server {
 			http.NotFound(out, r)
 			return
 		}
-		if faults.rejects != nil && faults.rejects(path) {
+		if faults.rejects != nil && len(body) >= faults.minBytes && faults.rejects(path) {
 			// A gateway's own error can look much like a node's.
 			http.Error(out, `{"code":"NO_ROUTE","message":"the proxy has no route"}`, faults.status)
 			return

@@ -152,6 +152,7 @@ var scenarios = []scenario{
 	{"Heartbeats", heartbeats, ""},
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},
+	{"ProxyBodyLimits", proxyBodyLimits, embedding},
 	{"RemovedNodeWorker", removedNodeWorker, ""},
 	{"RemovedNodeClient", forEachWait(removedNodeClient), client},
 	{"ShutdownKeeps", shutdownKeeps, embedding},

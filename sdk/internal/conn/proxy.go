@@ -208,7 +208,9 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 	if strings.HasSuffix(r.URL.Path, apiv1connect.FanfoldReadValueProcedure) {
 		return c.download(r)
 	}
-	return c.route(r)
+	res, err := c.route(r)
+	c.router.noteResponse(res)
+	return res, err
 }
 
 // route sends a request in the way that suits the path to the node.
