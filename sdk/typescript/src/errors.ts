@@ -11,6 +11,8 @@ export class FanfoldError extends Error {
   leader = "";
   /** @internal A proxy has responded in place of a cluster that was reached before. */
   declare routeLost?: boolean;
+  /** @internal The HTTP status of a response that a proxy has written. */
+  declare proxyStatus?: number;
 
   constructor(readonly code: string, message: string, options?: ErrorOptions) {
     super(message, options);

@@ -2,6 +2,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import type { FanfoldError } from "../errors";
 import { maxInline } from "../values";
+import { confirmBodyLimit } from "./body-limit";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
 import type { Nodes } from "./nodes";
@@ -19,7 +20,12 @@ export async function upload(
   for (let index = 0; index * maxInline < whole.length; index++) {
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
-    await nodes.retry(deadline(), false, (node, timeout) => nodes.post(node, "PutChunk", request, timeout), onRetry);
+    const attempt = (node: string, timeout: number): Promise<Buffer> => {
+      const put = (): Promise<Buffer> => nodes.post(node, "PutChunk", request, timeout);
+      // A rejected result fails a job whose work is done. The caller can submit an input again.
+      return result ? confirmBodyLimit(put) : put();
+    };
+    await nodes.retry(deadline(), false, attempt, onRetry);
     sums.update(createHash("sha256").update(data).digest());
   }
   return { blob: { id, size: whole.length, sha256: sums.digest() } };

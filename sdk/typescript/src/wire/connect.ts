@@ -80,6 +80,16 @@ function connectError(error: ConnectError): FanfoldError {
   return new FanfoldError(connectCodes[code] ?? code.toUpperCase(), error.message ?? code);
 }
 
+/** Reports whether a node has written an error's body. Nodes use the same statuses as proxies. */
+export function isNodeError(body: Buffer): boolean {
+  try {
+    const error = JSON.parse(body.toString()) as ConnectError;
+    return infoOf(error) !== undefined || Object.hasOwn(connectCodes, String(error.code));
+  } catch {
+    return false;
+  }
+}
+
 /** Returns the error of a response whose status is not 200. It may come from a proxy. */
 export function responseError(response: IncomingMessage, body: Buffer): FanfoldError {
   const status = response.statusCode ?? 0;

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
-import { asFanfoldError, isFromProxy, isTransient, isVerdict, readBody, responseError } from "./connect";
+import { asFanfoldError, isFromProxy, isNodeError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
 
 export const service = "/fanfold.v1.Fanfold/";
@@ -117,7 +117,9 @@ export class Nodes {
     });
     this.#unreached = undefined;
     if (response.statusCode !== 200) {
-      const error = responseError(response, await readBody(response));
+      const body = await readBody(response);
+      const error = responseError(response, body);
+      if (!isNodeError(body)) error.proxyStatus = response.statusCode;
       if (this.#answered && isFromProxy(response.statusCode, error.code)) error.routeLost = true;
       const unrouted = this.hasSession && response.statusCode === 404 && error.code === "HTTP";
       throw unrouted ? new FanfoldError("UNAVAILABLE", error.message) : error;

@@ -1,6 +1,7 @@
 // The two ways in which a session talks to the leader. Neither closes a connection on suspicion,
 // because the leader would take that for the death of the process.
 import { now } from "../duration";
+import { confirmBodyLimit } from "../wire/body-limit";
 import { readBody } from "../wire/connect";
 import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
@@ -81,7 +82,10 @@ export class PollChannel implements Channel {
 
   async send(work: WorkRequest): Promise<void> {
     const { session } = this;
-    session.receive(await this.#call("SendWork", SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work })));
+    const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
+    const call = (): Promise<WorkResponse> => this.#call("SendWork", request);
+    const response = await (work.reports?.length ? confirmBodyLimit(call) : call());
+    session.receive(response);
     if (work.goodbye) this.close();
   }
 

@@ -5,8 +5,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
+import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, isTransient } from "../wire/connect";
-import type { WorkResponse } from "../wire/messages";
+import type { WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, tryTimeout } from "../wire/nodes";
 import { type Channel, PollChannel, StreamChannel } from "./channel";
 import type { Listener, Session } from "./session";
@@ -18,6 +19,19 @@ const retestBuffering = 300_000;
 const outageWarning = 5000;
 const rejectionPause = 1000;
 const goodbyeTimeout = 2000; // without an answer, the session ends by its TTL
+const bodyLimitPause = 1000;
+const bodyLimitWarnEvery = 30_000;
+
+/**
+ * Returns what to add to the pause after a failed try, `outage` ms into an outage. A proxy's rate
+ * limit may count the requests that it denies, so fast retries would keep it exceeded forever. The
+ * pause stays short while the lease can be saved: a proxied worker has only 10 s to reconnect.
+ */
+function proxyPause({ proxyStatus }: FanfoldError, outage: number): number {
+  if (proxyStatus === undefined || ![429, 502, 503, 504].includes(proxyStatus)) return 0;
+  if (proxyStatus === 429 && outage >= 15_000) return 3000;
+  return outage >= 2000 ? 300 : 0;
+}
 
 /** A channel from its hello on. */
 class Link {
@@ -53,6 +67,7 @@ export class Connection implements Listener {
   #finish = (): void => {};
   #flush: "soon" | "later" | undefined;
   #goodbyeTimer: NodeJS.Timeout | undefined;
+  #nextBodyLimitWarning = 0;
 
   constructor(readonly session: Session, readonly nodes: Nodes) {
     session.listener = this;
@@ -68,6 +83,7 @@ export class Connection implements Listener {
 
   async #keepConnected(): Promise<never> {
     const { nodes } = this;
+    let outageStart = now();
     for (let tries = 0, warnAt = now() + outageWarning; ; ) {
       const link = this.#link;
       const trusted = link !== undefined && !link.error && !link.doubted;
@@ -75,6 +91,7 @@ export class Connection implements Listener {
       if (link && (this.session.goodbyeSent || (trusted && (nodes.leader || link.node) === link.node))) {
         await new Promise<void>((resolve) => (this.#changed = resolve));
         [tries, warnAt] = [0, now() + outageWarning];
+        outageStart = now();
         if (link.error || link.doubted) nodes.leave(link.node);
         continue;
       }
@@ -82,6 +99,7 @@ export class Connection implements Listener {
       try {
         route = await nodes.survey(route.node, directWait, tries);
         if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
+        outageStart = now(); // the welcome has renewed the lease, even if the link ends at once
         await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
         const error = asFanfoldError(thrown);
@@ -98,7 +116,9 @@ export class Connection implements Listener {
           this.session.post(["warn", `the worker cannot reach a leader, and keeps trying: ${error.message}`]);
           warnAt = now() + 60_000;
         }
+        const extraPause = proxyPause(error, now() - outageStart);
         await nodes.backOff(route.node, error, tries++);
+        if (extraPause > 0) await sleep(extraPause);
       }
     }
   }
@@ -126,10 +146,12 @@ export class Connection implements Listener {
     try {
       await greeting;
     } catch (thrown) {
-      const { code, message } = asFanfoldError(thrown);
+      const { code, message, proxyStatus } = asFanfoldError(thrown);
       if (!testsProxy || link.channel.answered || !["OUTCOME_UNKNOWN", "HTTP"].includes(code)) throw thrown;
       this.#buffering.set(node, now());
-      throw new FanfoldError("UNAVAILABLE", `a stream does not pass the proxy: ${message}`);
+      const error = new FanfoldError("UNAVAILABLE", `a stream does not pass the proxy: ${message}`);
+      error.proxyStatus = proxyStatus;
+      throw error;
     }
   }
 
@@ -211,14 +233,29 @@ export class Connection implements Listener {
     const link = this.#link;
     if (!link || link.sending) return;
     link.sending = true;
+    let message: WorkRequest | undefined;
     try {
-      for (let message; !link.closed && !link.error && (message = this.session.take()); ) {
+      while (!link.closed && !link.error && (message = this.session.take())) {
         await link.channel.send(message);
         if (message.goodbye && link.channel instanceof PollChannel) this.#finish();
       }
     } catch (error) {
+      if (message?.reports?.length && isOverBodyLimit(error)) await this.#pauseAtBodyLimit();
       this.#fail(link, error);
     }
     link.sending = false;
+  }
+
+  /**
+   * The next link sends the same reports, so without a pause the worker would reconnect in a busy
+   * loop until the limit is raised. Polls continue meanwhile, and renew the lease.
+   */
+  async #pauseAtBodyLimit(): Promise<void> {
+    if (now() >= this.#nextBodyLimitWarning) {
+      this.#nextBodyLimitWarning = now() + bodyLimitWarnEvery;
+      const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
+      this.session.post(["warn", `a proxy rejects results as too large, and the worker keeps trying: ${advice}`]);
+    }
+    await sleep(bodyLimitPause);
   }
 }

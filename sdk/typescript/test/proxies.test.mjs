@@ -1,0 +1,160 @@
+// A worker behind a proxy that limits the rate or the size of requests.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import timers from "node:timers/promises";
+import { ErrorInfo, PollWorkRequest, SendWorkRequest, WorkResponse } from "../dist/wire/messages.js";
+import { Nodes } from "../dist/wire/nodes.js";
+import { Connection } from "../dist/worker/connection.js";
+import { Outbox } from "../dist/worker/outbox.js";
+import { gate } from "./cluster.mjs";
+
+const proxied = [200, '{"proxied":true}'];
+const welcome = WorkResponse.encode({ welcome: { session: 1n, ttlMs: 600_000 } });
+const report = { fence: "F", task: "T", result: { inline: "1" } };
+
+/** Stops the clock. Only the SDK's pauses and the test advance it. */
+function mockClock(t) {
+  const clock = { ms: 0, pauses: [] };
+  t.mock.method(process, "uptime", () => clock.ms / 1000);
+  t.mock.method(timers, "setTimeout", async (ms) => {
+    if (ms <= 10) return; // it only prevents a busy loop
+    clock.pauses.push(ms);
+    clock.ms += ms;
+  });
+  return clock;
+}
+
+/** Returns nodes at a server. `respond` returns a status and a body, or nothing to hold a request. */
+async function serve(t, respond) {
+  const server = createServer(async (request, response) => {
+    const method = request.url.split("/").at(-1);
+    const chunks = method === "Work" ? [] : await request.toArray();
+    const [status, body] = respond(method, Buffer.concat(chunks)) ?? [];
+    if (status) response.writeHead(status, { Connection: "close" }).end(body);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const nodes = new Nodes({ urls: [`http://127.0.0.1:${server.address().port}`], namespace: "test" }, "");
+  t.mock.method(nodes, "backOff", async () => {}); // the usual pause is random
+  t.after(() => {
+    nodes.close();
+    server.close();
+  });
+  return nodes;
+}
+
+/** Connects a session that sends `message` after each welcome. Returns its warnings. */
+function connect(nodes, message) {
+  const warnings = [];
+  const unsent = [];
+  const session = {
+    nodes,
+    key: 1n,
+    heartbeatInterval: 600_000,
+    hello: () => ({}),
+    held: () => [],
+    welcome: () => unsent.push(message),
+    take: () => unsent.pop(),
+    receive() {},
+    renew() {},
+    rejected: assert.ifError, // it ends the connection, which would otherwise outlive the test
+    post: ([, text]) => warnings.push(text),
+  };
+  new Connection(session, nodes).run().catch((error) => assert.ok(nodes.closed, error));
+  return warnings;
+}
+
+const info = { type: "fanfold.v1.ErrorInfo", value: ErrorInfo.encode({ code: "OVERLOADED" }).toString("base64") };
+const overloaded = JSON.stringify({ code: "resource_exhausted", details: [info] });
+const outages = [
+  { name: "a proxy's 429", response: [429, "slow down"], pauses: [300, 300, 3000] },
+  { name: "a proxy's 502", response: [502, "<html>"], pauses: [300, 300, 300] },
+  { name: "a proxy's 503", response: [503, '{"code":"no_upstream"}'], pauses: [300, 300, 300] },
+  { name: "a proxy's 504", response: [504, ""], pauses: [300, 300, 300] },
+  { name: "a proxy's 500", response: [500, ""], pauses: [] },
+  { name: "a node's 429", response: [429, overloaded], pauses: [] },
+  { name: "a node's 504", response: [504, '{"code":"deadline_exceeded"}'], pauses: [] },
+];
+for (const { name, response, pauses } of outages) {
+  test(`${name} adds ${pauses.join(", ") || "no"} ms to the pauses in an outage`, async (t) => {
+    const clock = mockClock(t);
+    const times = [0, 1900, 2000, 14_500, 15_000];
+    const done = gate();
+    const nodes = await serve(t, () => {
+      if (times.length === 0) return done.open();
+      clock.ms = times.shift();
+      return response;
+    });
+    connect(nodes);
+    await done;
+    assert.deepEqual(clock.pauses, pauses);
+  });
+}
+
+/** Uploads a result of two chunks, and returns its report. */
+async function upload(nodes) {
+  const queued = gate();
+  const outbox = new Outbox(nodes, () => {}, queued.open);
+  outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(300_000));
+  await queued;
+  return outbox.take(false).reports[0];
+}
+
+test("a result is uploaded if the last of 12 tries reaches a backend that accepts it", async (t) => {
+  mockClock(t);
+  let tries = 0;
+  const nodes = await serve(t, () => [++tries % 12 === 0 ? 200 : 413]);
+  const { result } = await upload(nodes);
+  assert.equal(result?.blob.size, 300_000);
+});
+
+for (const { latency, want } of [{ latency: 0, want: 12 }, { latency: 400, want: 3 }]) {
+  test(`a result fails permanently after ${want} responses 413 that take ${latency} ms each`, async (t) => {
+    const clock = mockClock(t);
+    let tries = 0;
+    const nodes = await serve(t, () => {
+      tries++;
+      clock.ms += latency;
+      return [413];
+    });
+    const { failure } = await upload(nodes);
+    assert.equal(failure.permanent, true);
+    assert.equal(tries, want);
+  });
+}
+
+/** Sends a report through a proxy that buffers requests, and rejects the first tries. */
+async function deliver(t, rejections) {
+  const clock = mockClock(t);
+  t.mock.timers.enable({ apis: ["setInterval"] }); // heartbeats would keep the process alive
+  const delivered = gate();
+  let hellos = 0;
+  const nodes = await serve(t, (method, body) => {
+    if (method === "ClusterStatus") return proxied;
+    if (method === "Work") return [411];
+    if (method === "PollWork") {
+      if (PollWorkRequest.decode(body).resumeOnly) return undefined;
+      hellos++;
+      return [200, welcome];
+    }
+    if (rejections-- > 0) return [413];
+    delivered.open(SendWorkRequest.decode(body).work.reports[0].fence);
+    return [200];
+  });
+  const warnings = connect(nodes, { reports: [report] });
+  assert.equal(await delivered, report.fence);
+  return { hellos, warnings, pauses: clock.pauses };
+}
+
+test("reports are repeated after a 413 without a reconnect", async (t) => {
+  assert.deepEqual(await deliver(t, 11), { hellos: 1, warnings: [], pauses: [] });
+});
+
+test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {
+  const rounds = 35;
+  const { warnings, pauses } = await deliver(t, rounds * 12);
+  assert.deepEqual(pauses, Array(rounds).fill(1000));
+  assert.equal(warnings.length, 2);
+  assert.match(warnings[0], /raise the proxy's limit/);
+});
