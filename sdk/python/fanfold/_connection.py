@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import random
 import threading
 import time
@@ -18,6 +19,17 @@ _log = logging.getLogger("fanfold")
 _DIRECT_WAIT = 0.25  # for the test of the leader's own address, before a proxy or follower is used
 _RETEST_AFTER = 300.0  # whether a proxy passes streams
 _UNANSWERED_MAX = 3  # hellos that are kept open
+
+# A proxy's rate limit may count the requests that it denies, so quick retries can keep it exceeded
+# forever. The added pause is short as long as the worker can still save its lease.
+_OUTAGE_STATUSES = (429, 502, 503, 504)
+_OUTAGE_AFTER = 2.0
+_OUTAGE_PAUSE = 0.3
+_LOCKOUT_AFTER = 15.0  # the lease is gone by then
+_LOCKOUT_PAUSE = 3.0
+
+_TOO_LARGE_PAUSE = 1.0
+_TOO_LARGE_WARN_EVERY = 30.0
 
 
 class Channel(Protocol):
@@ -57,6 +69,10 @@ class Connection(threading.Thread):
         self._unanswered: list[Channel] = []  # later ones, whose hello may have arrived
         self._tries = 0
         self._alone_since: float | None = None
+        self._warned_alone = False
+        self._proxy = ""  # the address of the latest welcomed channel, if that is a proxy
+        self._reports_too_large = False  # a proxy has rejected reports on the latest channel
+        self._too_large_warning_due = -math.inf
 
     def run(self) -> None:
         try:
@@ -72,27 +88,47 @@ class Connection(threading.Thread):
         self._welcomed, self._unanswered = welcomed, []
 
     def _reconnect(self) -> None:
+        outage_pause = 0.0
         while not self._session.closed:
             node, pause, leader = self._nodes.pick(), 0.0, ""
+            proxy_status = 0
             try:
-                node, proxied = self._nodes.survey(node, _DIRECT_WAIT)
+                if outage_pause and node == self._proxy:
+                    proxied = True  # a survey would double the requests that a rate limit counts
+                else:
+                    node, proxied = self._nodes.survey(node, _DIRECT_WAIT)
                 self._connect(node, proxied)
             except Refused as e:
                 if not self._session.closed and not self._passes(e):
                     self.error = e.error
                     return
                 pause, leader = e.error.retry_after, e.leader
+                proxy_status = e.error._proxy_status
                 self._warn(e)
             except Error as e:  # the client is closed, or does not trust the node
                 self.error = e
                 return
             except Exception as e:  # Lost, or something other than a node answered
                 self._warn(e)
+            outage_pause = self._outage_pause(proxy_status)
+            pause += outage_pause
+            if self._reports_too_large:
+                self._reports_too_large = False
+                pause += min(_TOO_LARGE_PAUSE, self._session.heartbeat)  # a short lease must last
             self._nodes.leave(node)
             redirected = leader and self._nodes.follow(leader) and self._tries < 3
             self._tries = min(self._tries + 1, 4)
             if not redirected and not self._session.closed:
                 time.sleep(pause + random.uniform(0.001, 0.025 * 2**self._tries))
+
+    def _outage_pause(self, proxy_status: int) -> float:
+        """What to add to the usual pause after a try that ended with this status."""
+        if proxy_status not in _OUTAGE_STATUSES or self._alone_since is None:
+            return 0.0
+        lasted = time.monotonic() - self._alone_since
+        if proxy_status == 429 and lasted >= _LOCKOUT_AFTER:
+            return _LOCKOUT_PAUSE
+        return _OUTAGE_PAUSE if lasted >= _OUTAGE_AFTER else 0.0
 
     def _passes(self, e: Refused) -> bool:
         if e.error.code == "HTTP":  # a proxy's own answer; at the start, the address may be wrong
@@ -104,9 +140,24 @@ class Connection(threading.Thread):
         _log.debug("worker %s lost its stream or could not open one: %r", name, why)
         if self._alone_since is None:
             self._alone_since = time.monotonic()
+            self._warned_alone = False
+        elif self._warned_alone:  # once per outage
+            return
         elif time.monotonic() - self._alone_since > self._warn_after and not self._session.closed:
             _log.warning("worker %s cannot reach a leader; still retrying: %s", name, why)
-            self._alone_since = float("inf")  # once per outage
+            self._warned_alone = True
+
+    def _warn_too_large(self) -> None:
+        """Without this warning, the jobs would seem to hang in their tasks."""
+        now = time.monotonic()
+        if now < self._too_large_warning_due:
+            return
+        self._too_large_warning_due = now + _TOO_LARGE_WARN_EVERY
+        _log.warning(
+            "worker %s cannot deliver its results, because a proxy rejects the request as too "
+            "large; still retrying: raise the proxy's limit, such as nginx's client_max_body_size",
+            self._session.name,
+        )
 
     def _connect(self, node: str, proxied: bool) -> None:
         for release in RELEASES:
@@ -121,12 +172,13 @@ class Connection(threading.Thread):
 
     def _connect_as(self, release: tuple[int, int], node: str, proxied: bool) -> None:
         nodes, now = self._nodes, time.monotonic()
+        proxy = node if proxied else ""
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
-            self._serve(Polling(nodes, node, self._session), release)
+            self._serve(Polling(nodes, node, self._session), release, proxy)
             return
         stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
-            self._serve(stream, release)
+            self._serve(stream, release, proxy)
         except Lost:
             if proxied and not stream.answered:
                 nodes.routes.buffered[node] = now
@@ -136,7 +188,7 @@ class Connection(threading.Thread):
                 raise
             nodes.routes.buffered[node] = now  # such as after 411, for a request without a length
 
-    def _serve(self, channel: Channel, release: tuple[int, int]) -> None:
+    def _serve(self, channel: Channel, release: tuple[int, int], proxy: str) -> None:
         session = self._session
         sender = threading.Thread(
             target=self._send, args=(channel,), name="fanfold-sender", daemon=True
@@ -152,6 +204,7 @@ class Connection(threading.Thread):
                 session.welcome(message.get("welcome", {}), sent)
                 self._channel = channel
             self._replace(channel)
+            self._proxy = proxy
             channel.silence(session.heartbeat + 3.0)
             self._tries, self._alone_since = 0, None
             sender.start()
@@ -189,7 +242,11 @@ class Connection(threading.Thread):
                     continue
             try:
                 channel.send(message)
-            except (Lost, Refused, Error, ValueError):
+            except (Lost, Refused, Error, ValueError) as e:
+                too_large = isinstance(e, Refused) and e.error._proxy_status == 413
+                if too_large and "reports" in message:
+                    self._reports_too_large = True
+                    self._warn_too_large()
                 channel.interrupt()  # the receiver reports why
                 return
             if message.get("goodbye"):

@@ -23,6 +23,7 @@ class Error(Exception):
     bulk: BulkProgress | None = None  # set on an error that interrupted Client.submit_many
     _unrouted = False  # the response was a 404 that no node has written
     _route_lost = False  # a proxy has responded in place of a cluster that was reached before
+    _proxy_status = 0  # the HTTP status of a response that a proxy has written in place of a node
     _subcode = ""  # see has_subcode
 
     def __init__(self, message: str, code: str = "", retry_after: float = 0.0) -> None:

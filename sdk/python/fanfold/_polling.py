@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import http.client
 import json
 import socket
 import time
 
 from ._session import Message, Session
-from ._wire import TRY_TIMEOUT, Lost, Nodes
+from ._wire import TRY_TIMEOUT, Lost, Nodes, confirming_413
 
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
@@ -45,7 +46,8 @@ class Polling:
             self.send({part: items[:half]})
             self.send({**message, part: items[half:]})
             return
-        response = self._call("SendWork", request, waits=False)
+        call = functools.partial(self._call, "SendWork", request, waits=False)
+        response = confirming_413(call) if reports else call()
         with session.lock:
             session.receive(response)
 

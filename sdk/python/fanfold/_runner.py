@@ -16,7 +16,7 @@ from typing import Any
 from ._caught_stop import warn_of_caught_stop
 from ._client import Client
 from ._context import Context, Discard, Permanent, running
-from ._errors import Error, Invalid, Unavailable
+from ._errors import Error, Invalid, TooLarge, Unavailable
 from ._event_loop import Scope
 from ._expiry import retry_has_expired
 from ._hooks import Hooks
@@ -28,7 +28,7 @@ from ._retry import matches
 from ._sent_by_name import complete_failure
 from ._task import Task
 from ._values import INLINE_MAX, document, value_of
-from ._wire import on_retry
+from ._wire import on_retry, uploading_result
 
 _log = logging.getLogger("fanfold")
 _POLICY_TIMEOUT = 2.0
@@ -176,6 +176,7 @@ class Runner:
             return RELEASE  # the task has caught its interruption, so its work is not finished
         warning = _UploadWarning(context.job)
         token = on_retry.set(warning.failed)
+        uploading = uploading_result.set(True)
         try:
             while True:
                 try:
@@ -184,7 +185,13 @@ class Runner:
                     if stop.cause not in ("", "timeout"):
                         return RELEASE
                     warning.failed(e)
+                except TooLarge as e:
+                    if e._proxy_status != 413:
+                        raise
+                    # Another attempt would repeat the work and meet the same limit.
+                    raise Permanent(str(e)) from e
         finally:
+            uploading_result.reset(uploading)
             on_retry.reset(token)
 
     def _failed(self, e: BaseException, context: Context) -> Outcome:

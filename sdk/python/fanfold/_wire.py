@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import http.client
 import json
 import os
@@ -15,7 +16,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
-from typing import Any, Optional, Union
+from typing import Any, Optional, TypeVar, Union
 from urllib.parse import urlsplit
 
 from ._certs import Folder, target
@@ -30,6 +31,8 @@ TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a c
 _SHORT_TRY, _SUSPECT_FOR = 1.0, 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
+_BODY_LIMIT_TRIES = 12
+_BODY_LIMIT_SECONDS = 1.0
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
 # By status: the codes that a node may send without an ErrorInfo.
 _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
@@ -37,6 +40,10 @@ _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unav
 _reached: set[str] = set()
 # Receives each error that is retried, because a call with a long timeout raises too late for a warning.
 on_retry: ContextVar[Callable[[Error], None]] = ContextVar("on_retry", default=lambda error: None)
+# Only a worker confirms a 413. The caller of a submission gets the error and loses no work.
+uploading_result: ContextVar[bool] = ContextVar("uploading_result", default=False)
+
+T = TypeVar("T")
 
 
 class Refused(Exception):
@@ -59,6 +66,21 @@ class Lost(Exception):
     def __init__(self, cause: BaseException, sent: bool) -> None:
         super().__init__(str(cause) or type(cause).__name__)
         self.sent = sent
+
+
+def confirming_413(request: Callable[[], T]) -> T:
+    """Makes a request, and repeats it immediately while a proxy rejects it as too large.
+
+    A proxy's backends can have different limits, so the next try may pass.
+    """
+    give_up = time.monotonic() + _BODY_LIMIT_SECONDS
+    for _ in range(_BODY_LIMIT_TRIES - 1):
+        try:
+            return request()
+        except Refused as e:
+            if e.error._proxy_status != 413 or time.monotonic() >= give_up:
+                raise
+    return request()
 
 
 def base_url(address: str, scheme: str = "http") -> str:
@@ -294,7 +316,8 @@ class Nodes:
         body = json.dumps(message).encode()
 
         def attempt(node: str, left: float) -> Any:
-            return json.loads(self.post(node, method, body, min(left, wait + self.try_timeout())))
+            post = functools.partial(self.post, node, method, body, min(left, wait + self.try_timeout()))
+            return json.loads(confirming_413(post) if uploading_result.get() else post())
 
         answer: dict[str, Any]
         answer, unknown = self._again(method, timeout, changes, attempt)
@@ -369,6 +392,12 @@ def refused(status: int, after: str, body: bytes) -> Refused:
         error = None
     if isinstance(error, dict) and _is_from_node(status, error):
         return refused_by(error)
+    e = _refused_by_proxy(status, after, body)
+    e.error._proxy_status = status
+    return e
+
+
+def _refused_by_proxy(status: int, after: str, body: bytes) -> Refused:
     if status == 404:
         missing = refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first")
         missing._unrouted = True

@@ -1,0 +1,182 @@
+"""A worker behind a proxy that limits the rate or the size of requests."""
+
+import collections
+import contextlib
+import http.client
+import http.server
+import threading
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from fanfold import Client, JobFailed, Retry, Worker, _connection, _wire, task
+from fanfold._values import INLINE_MAX
+from fanfold.testing import running_worker
+
+LIMIT = 10_000
+INLINE = 2 * LIMIT
+CHUNKED = INLINE_MAX + 1
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """Passes plain requests to the node, unless the server's rule returns a status for them."""
+
+    def do_POST(self):
+        if "Content-Length" not in self.headers:
+            self.respond(411)  # makes the worker poll
+            return
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        method = self.path.rpartition("/")[2]
+        if status := self.server.rule(method, body):
+            self.server.rejected[method] += 1
+            self.respond(status)
+            return
+        headers = {"Content-Type": self.headers["Content-Type"], "Via": "1.1 test"}
+        node = http.client.HTTPConnection(self.server.node)
+        with contextlib.closing(node), contextlib.suppress(OSError):
+            node.request("POST", self.path, body, headers)
+            response = node.getresponse()
+            self.respond(response.status, response.read())
+
+    def respond(self, status, body=b""):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def proxy(fanfold_node, fanfold_client, monkeypatch):
+    """A proxy with a worker behind it, whose task `text` returns a string of a given length."""
+    monkeypatch.setattr(_wire.Nodes, "follow", lambda *_: False)  # keeps the worker on the proxy
+    monkeypatch.setattr("fanfold._polling._WAIT", 0.1)
+    monkeypatch.setattr(_wire, "_BODY_LIMIT_SECONDS", 60.0)  # a slow machine gets all tries
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    server.node = fanfold_node.address
+    server.rule = lambda *_: None
+    server.rejected = collections.Counter()
+    server.runs = []
+
+    @task("text", retry=Retry(attempts=3, first=0.001))
+    def text(length):
+        server.runs.append(length)
+        return "x" * length
+
+    server.submit = lambda length: fanfold_client.submit(text, length)
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+    client = Client(f"127.0.0.1:{server.server_port}", namespace=fanfold_client.namespace)
+    with server, client:
+        try:
+            with running_worker(Worker(client, [text], drain=1)):
+                yield server
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Records the pauses between connections, and skips them. The random part is left out."""
+    fake = SimpleNamespace(pauses=[], skipped=0.0)
+
+    def sleep(seconds):
+        fake.pauses.append(seconds)
+        time.sleep(0.01)
+
+    fake.sleep = sleep
+    fake.monotonic = lambda: time.monotonic() + fake.skipped
+    monkeypatch.setattr(_connection, "time", fake)
+    monkeypatch.setattr(_connection, "random", SimpleNamespace(uniform=lambda *_: 0.0))
+    return fake
+
+
+def reject_large(_method, body):
+    return 413 if len(body) > LIMIT else None
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "lasted", "pause"),
+    [
+        (429, b"", 1.9, 0.0),
+        (429, b"", 14.9, 0.3),
+        (429, b"", 15.0, 3.0),
+        (502, b"", 2.0, 0.3),
+        (503, b"", 15.0, 0.3),
+        (504, b"", 15.0, 0.3),
+        pytest.param(503, b'{"code": "unavailable"}', 15.0, 0.0, id="from a node"),
+    ],
+)
+def test_reconnection_slows_down_in_an_outage(monkeypatch, clock, status, body, lasted, pause):
+    session = SimpleNamespace(name="w", closed=False)
+
+    def connect(*_):
+        session.closed = len(clock.pauses) == 3
+        raise _wire.refused(status, "", body)
+
+    clock.monotonic = lambda: lasted if clock.pauses else 0.0
+    nodes = _wire.Nodes("127.0.0.1:1", None)
+    monkeypatch.setattr(nodes, "survey", lambda node, _: (node, True))
+    connection = _connection.Connection(session, nodes, warn_after=5.0)
+    monkeypatch.setattr(connection, "_connect", connect)
+    connection.run()
+    assert clock.pauses == [0.0, pause, pause]
+
+
+def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually, monkeypatch):
+    monkeypatch.setattr(_connection, "_OUTAGE_AFTER", 0.0)
+    assert proxy.submit(1).result(30) == "x"
+    proxy.rule = lambda *_: 502
+    eventually(lambda: proxy.rejected["PollWork"] >= 5)
+    assert proxy.rejected["ClusterStatus"] <= 1  # a failed SendWork does not pass on its status
+    proxy.rule = lambda *_: None
+    assert proxy.submit(1).result(30) == "x"
+
+
+@pytest.mark.parametrize(("length", "method"), [(INLINE, "SendWork"), (CHUNKED, "PutChunk")])
+def test_a_413_of_some_backends_is_repeated(proxy, clock, length, method):
+    assert proxy.submit(1).result(30) == "x"
+    clock.pauses.clear()
+    proxy.rule = lambda *request: reject_large(*request) if proxy.rejected[method] < 11 else None
+    assert proxy.submit(length).result(30) == "x" * length
+    assert proxy.rejected == {method: 11}
+    assert proxy.runs == [1, length]
+    assert clock.pauses == []
+
+
+def test_a_slow_413_is_repeated_for_one_second(monkeypatch):
+    tries = []
+
+    def request():
+        tries.append(None)
+        raise _wire.refused(413, "", b"")
+
+    monkeypatch.setattr(_wire, "time", SimpleNamespace(monotonic=lambda: 0.4 * len(tries)))
+    with pytest.raises(_wire.Refused):
+        _wire.confirming_413(request)
+    assert len(tries) == 3
+
+
+def test_a_rejected_upload_fails_the_job_after_one_run(proxy):
+    proxy.rule = reject_large
+    with pytest.raises(JobFailed, match="raise its limit"):
+        proxy.submit(CHUNKED).result(30)
+    assert proxy.runs == [CHUNKED]
+    assert proxy.rejected == {"PutChunk": 12}
+
+
+def test_rejected_reports_wait_for_a_higher_limit(proxy, clock, eventually, caplog):
+    def warnings():
+        return sum("raise the proxy's limit" in message for message in caplog.messages)
+
+    proxy.rule = reject_large
+    job = proxy.submit(INLINE)
+    eventually(lambda: clock.pauses.count(1.0) >= 3)
+    assert warnings() == 1
+    clock.skipped = 30.0
+    eventually(lambda: warnings() == 2)
+    proxy.rule = lambda *_: None
+    assert job.result(30) == "x" * INLINE
+    assert proxy.runs == [INLINE]
