@@ -1,7 +1,6 @@
 # frozen_string_literal: true
 
 require "json"
-require "monitor"
 require "net/http"
 require "openssl"
 require "securerandom"

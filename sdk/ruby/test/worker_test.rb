@@ -89,15 +89,15 @@ class WorkerTest < FanfoldTest
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
-        2.times { assert_match "HTTP 413", exhaust(client.submit("t", 1)).message }
+        assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
         assert_match "the report was rejected", exhaust(client.submit("t", 2)).message
         assert_equal "late", client.result(client.submit("t", 3))
       end
     end
-    assert_equal [0, 1, 1, 2, 3], runs
-    # A proxy may block a client that causes many more errors. The body limit is confirmed only once.
-    assert_equal({ 413 => 13 + 2, 403 => 6 }, rejected.tally)
-    assert_equal 3, @log.string.scan("counts as failed").size
+    assert_equal [0, 1, 2, 3], runs
+    assert_includes 2..4, rejected.count(413) # a proxy may block a client that causes many more
+    assert_equal 6, rejected.count(403)
+    assert_equal 2, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
@@ -154,7 +154,7 @@ class WorkerTest < FanfoldTest
 
   def test_a_result_passes_backends_with_different_body_limits
     use_own_namespace
-    turns = [413, 413, 413, nil].cycle.first(100)
+    turns = [413, nil] + ([*[413] * 8, nil] * 10)
     behind_proxy(->(body) { turns.shift if body.size > 9000 }) do |via|
       with_worker({ "t" => ->(*) { "x" * 9000 } }, via:) do
         5.times { assert_equal 9000, client.result(client.submit("t")).size }
@@ -162,23 +162,18 @@ class WorkerTest < FanfoldTest
     end
   end
 
-  # The third upload hangs, as on a slow link.
-  def test_a_shutdown_fails_a_result_that_is_too_large_instead_of_abandoning_it
+  def test_a_report_that_always_gets_a_500_delays_no_other
     use_own_namespace
-    uploads = 0
-    id = client.submit("t")
-    stopped = false
-    reject = lambda do |body|
-      next if body.size < 9000
-
-      eventually { stopped } if (uploads += 1) >= 3
-      413
+    tries = 0
+    behind_proxy(->(body) { [500, "no code"] if body.include?("stuck") && (tries += 1) < 20 }) do |via|
+      with_worker({ "t" => ->(text, _) { text } }, via:) do
+        client.submit("t", "stuck")
+        eventually { tries.positive? }
+        assert_equal "next", client.result(client.submit("t", "next"))
+        assert_operator tries, :<, 20
+        tries = 20
+      end
     end
-    behind_proxy(reject) do |via|
-      with_worker({ "t" => ->(*) { "x" * 9000 } }, via:) { eventually { uploads >= 3 } }
-    end
-    stopped = true
-    assert_match "HTTP 413", exhaust(id).message
   end
 
   # A rate limit that counts denied requests would otherwise stay exceeded until the lease has ended.

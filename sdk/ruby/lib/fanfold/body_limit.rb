@@ -1,62 +1,50 @@
 # frozen_string_literal: true
 
 module Fanfold
-  # Finds out whether a report is too large for every route to the cluster. One response 413 does not
-  # show that, because a proxy's backends can have different limits. A worker's reports share the
-  # evidence, so that a limit costs repeated uploads only until it is known.
+  # Decides whether a report is too large for every route to the cluster. One response 413 does not
+  # show that, because a proxy's backends can have different limits.
   class BodyLimit
-    CONFIRMATIONS = 12 # rejections of a size or a smaller one, without a pass in between
-    RECONFIRMATIONS = 6 # once some size is known to be too large, since each confirmation occupies slots
-    QUICK_TRIES = 2 # later ones slow down, because a proxy may block a client that causes many errors
-    PAUSE_STEP = 0.5
-    MAX_PAUSE = 2
-    # An attempt that must end is given this long. It then fails, or its work would be repeated.
-    GRACE = 1
+    # Most proxies have one limit. So the uploads are few and brief: they occupy the link and a slot,
+    # the attempt's timeouts keep running, and a proxy may block a client that causes many errors.
+    TRIES = 3
+    SECONDS = 1
+    TRIES_IF_MIXED = 12 # once a size that was rejected is known to pass
+    PAUSE = 0.2 # before giving up, so that the reports under way can show that
 
     def initialize
-      @turn = Mutex.new
-      @lock = Monitor.new
-      @rejected = [] # the smallest sizes
-      @needed = CONFIRMATIONS
+      @lock = Mutex.new
+      forget
     end
 
-    def passed(bytes)
-      @lock.synchronize { @needed = CONFIRMATIONS if @rejected.reject! { |size| size <= bytes } }
-    end
+    def passed(bytes) = @lock.synchronize { @largest_passed = [@largest_passed, bytes].max }
 
-    # Takes the error 413 of a report, and repeats the block, which uploads the report and returns its
-    # error or nil. The result is again an error 413 if the report counts as too large.
-    def confirm(attempt, bytes, error, &upload)
-      return error if rejections(bytes) >= @needed
+    # Repeats the block, which uploads a report and returns its error or nil. The result is an error
+    # 413 only if the report counts as too large.
+    def upload(attempt, bytes)
+      deadline = Fanfold.now + SECONDS
+      (1..).each do |tries|
+        error = yield
+        return error unless error&.status == 413
 
-      uploads = Thread.new { @turn.synchronize { repeat(bytes, error, upload) } }
-      uploads.report_on_exception = false # join raises it
-      nil until uploads.join(0.1) || attempt.stopped || attempt.draining?
-      uploads.join(GRACE) ? uploads.value : error
-    ensure
-      uploads&.kill
+        @lock.synchronize { @smallest_rejected = [@smallest_rejected, bytes].min }
+        next if tries < TRIES && Fanfold.now < deadline
+
+        forget if tries >= TRIES_IF_MIXED
+        sleep PAUSE unless mixed?
+        return error if tries >= TRIES_IF_MIXED || !mixed? || attempt.stopped
+      end
     end
 
     private
 
-    def repeat(bytes, error, upload)
-      while error&.status == 413 && !confirmed_by?(bytes)
-        sleep(((rejections(bytes) - QUICK_TRIES) * PAUSE_STEP).clamp(0, MAX_PAUSE))
-        error = upload.call
-      end
-      error
-    end
+    def mixed? = @lock.synchronize { @largest_passed >= @smallest_rejected }
 
-    # Records a rejection, and returns whether its size now counts as too large.
-    def confirmed_by?(bytes)
+    def forget
       @lock.synchronize do
-        @rejected = [*@rejected, bytes].min(CONFIRMATIONS)
-        @needed = RECONFIRMATIONS if @rejected.size == CONFIRMATIONS
-        rejections(bytes) >= @needed
+        @largest_passed = 0
+        @smallest_rejected = Float::INFINITY
       end
     end
-
-    def rejections(bytes) = @lock.synchronize { @rejected.count { |size| size <= bytes } }
   end
   private_constant :BodyLimit
 end

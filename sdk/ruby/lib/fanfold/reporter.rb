@@ -24,6 +24,7 @@ module Fanfold
     # until the lease has ended. So each failed request is followed by a pause.
     OUTAGE_SECONDS = 3
     OUTAGE_PAUSE = 1
+    THROTTLED_PAUSE = 3 # after a response 429 in an outage that is longer than a failover
     QUIET_SECONDS = 15 # a failover is shorter, and logs nothing
     WARNING_SECONDS = 60
     MAX_NAMED = 20
@@ -113,7 +114,9 @@ module Fanfold
     # Returns when a node has answered the report or its replacement.
     def deliver_alone(attempt, report)
       (1..).each do |round|
-        error = round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
+        error = @body_limit.upload(attempt, report.bytesize) do
+          round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
+        end
         error, blamed = confirm(attempt, report, error)
         break if !error || (blamed && replace(attempt, report, error))
 
@@ -136,10 +139,7 @@ module Fanfold
 
     # Returns the last error of a report, and whether its size or content is to blame.
     def confirm(attempt, report, error)
-      if error&.status == 413
-        error = @body_limit.confirm(attempt, report.bytesize, error) { post(attempt.session, [report]) }
-        return [error, true] if error&.status == 413
-      end
+      return [error, true] if error&.status == 413
       return [error, false] if !suspect?(attempt, error) || unreliable?
       return [error, false] unless CONFIRMATIONS.times.all? { probe(attempt.session) }
 
@@ -213,9 +213,19 @@ module Fanfold
       @body_limit.passed(reports.sum(&:bytesize))
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
       response["rejected"].empty?
-    rescue Error
-      sleep OUTAGE_PAUSE if @connection.silent_for > OUTAGE_SECONDS
+    rescue Error => e
+      pause_in_outage(e)
+      # A proxy's 500 often concerns one body. Quiet retries of that one would hold up the later reports.
+      raise Error.new("HTTP", e.message, status: 500) if e.status == 500 && e.transient?
+
       raise
+    end
+
+    def pause_in_outage(error)
+      silence = @connection.silent_for
+      return if silence < OUTAGE_SECONDS
+
+      sleep(error.status == 429 && silence > QUIET_SECONDS ? THROTTLED_PAUSE : OUTAGE_PAUSE)
     end
 
     # Without this warning, the job would seem to hang in its handler.

@@ -40,7 +40,8 @@ module Fanfold
 
       Fanfold.log("waiting for the cluster: #{e.message}") unless @outage_since
       @outage_since ||= Fanfold.now
-      sleep pace(Fanfold.now - @outage_since)
+      outage = Fanfold.now - @outage_since
+      sleep(e.status == 429 && outage > @lease ? interval : pace(outage)) # then haste saves no job
       nil
     end
 
