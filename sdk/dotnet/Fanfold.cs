@@ -566,7 +566,7 @@ internal sealed class Connection : IDisposable
 
     internal async Task<JsonElement> SendBodyAsync(
         string path, byte[]? body, TimeSpan retryFor, CancellationToken cancel, bool blocking = false,
-        RetryPace? pace = null)
+        Func<Task>? beforeRetry = null)
     {
         var began = Environment.TickCount64;
         var unknown = false;
@@ -590,7 +590,7 @@ internal sealed class Connection : IDisposable
                 if (!e.Transient) throw;
                 if (Environment.TickCount64 - began >= retryFor.TotalMilliseconds) throw new FanfoldException("OUTCOME_UNKNOWN", e.Message, e);
                 await Task.Delay(20 * Math.Min(tries, 25), cancel);
-                if (pace is not null) await pace.WaitAsync(cancel);
+                if (beforeRetry is not null) await beforeRetry();
             }
         }
     }
@@ -697,8 +697,11 @@ internal sealed class RetryPace
 {
     private const int RetriesPerPass = 4;
     private const int PauseStepMs = 50;
-    private const int MaxPauseMs = 1000;
+    private const int MaxPauseMs = 3000;
     private readonly SemaphoreSlim turn = new(1), earned = new(0);
+    // The newest report with the fewest retries goes first, so that it overtakes those that never pass.
+    private readonly PriorityQueue<TaskCompletionSource, (int Retries, long Order)> waiting = new();
+    private long order;
     private int pauseMs;
 
     internal void Passed()
@@ -708,103 +711,69 @@ internal sealed class RetryPace
         if (earned.CurrentCount <= RetriesPerPass) earned.Release(RetriesPerPass);
     }
 
-    internal async Task WaitAsync(CancellationToken cancel)
+    internal Task WaitAsync(int earlierRetries, CancellationToken cancel)
     {
-        await turn.WaitAsync(cancel);
-        try
-        {
-            if (await earned.WaitAsync(Volatile.Read(ref pauseMs), cancel)) return;
-            if (Volatile.Read(ref pauseMs) < MaxPauseMs) Interlocked.Add(ref pauseMs, PauseStepMs);
-        }
-        finally
-        {
-            turn.Release();
-        }
+        var admitted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        lock (waiting) waiting.Enqueue(admitted, (earlierRetries, --order));
+        _ = AdmitOneAsync();
+        return admitted.Task.WaitAsync(cancel);
+    }
+
+    private async Task AdmitOneAsync()
+    {
+        await turn.WaitAsync();
+        var wasEarned = await earned.WaitAsync(Volatile.Read(ref pauseMs));
+        if (!wasEarned && Volatile.Read(ref pauseMs) < MaxPauseMs) Interlocked.Add(ref pauseMs, PauseStepMs);
+        lock (waiting) waiting.Dequeue().SetResult();
+        turn.Release();
     }
 }
 
-// Finds out whether a report is too large for every route to the cluster. One response 413 does not
-// show that, because a proxy's backends can have different limits. A worker's reports share the
-// evidence, so that a limit costs repeated uploads only until it is known.
+// Decides whether a report is too large for every route to the cluster. One response 413 does not
+// show that, because a proxy's backends can have different limits.
 internal sealed class BodyLimit
 {
-    private const int Confirmations = 12; // rejections of a size or a smaller one, without a pass in between
-    private const int Reconfirmations = 6; // once some size is known to be too large, since each one occupies slots
-    // The later tries slow down, because a proxy may block a client that causes many errors.
-    private const int QuickTries = 2;
-    private const int PauseStepMs = 500;
-    private const int MaxPauseMs = 2000;
-    // An attempt that must end is given this long. It then fails, or its work would be repeated.
-    private const int GraceMs = 1000;
-    private readonly SemaphoreSlim turn = new(1);
+    // Most proxies have one limit. So the uploads are few and brief: they occupy the link and a slot,
+    // the attempt's timeouts keep running, and a proxy may block a client that causes many errors.
+    private const int Tries = 3;
+    private const int DurationMs = 1000;
+    private const int TriesIfMixed = 12; // once a size that was rejected is known to pass
+    private const int PauseMs = 200; // before giving up, so that the reports under way can show that
     private readonly Lock guard = new();
-    private List<int> rejected = []; // the smallest sizes
-    private volatile int needed = Confirmations;
+    private int largestPassed, smallestRejected = int.MaxValue;
+
+    private bool IsMixed => Volatile.Read(ref largestPassed) >= Volatile.Read(ref smallestRejected);
 
     internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
 
     internal void Passed(int bytes)
     {
-        lock (guard)
-        {
-            if (rejected.RemoveAll(size => size <= bytes) > 0) needed = Confirmations;
-        }
+        lock (guard) largestPassed = Math.Max(largestPassed, bytes);
     }
 
-    // Takes the error 413 of a report, and repeats its upload. The result is again an error 413 if the
+    internal void Rejected(int bytes)
+    {
+        lock (guard) smallestRejected = Math.Min(smallestRejected, bytes);
+    }
+
+    // Repeats the upload of a report, and returns its last error. That is an error 413 only if the
     // report counts as too large.
-    internal async Task<Exception?> ConfirmAsync(
-        int bytes, Exception? error, Func<CancellationToken, Task<Exception?>> upload, Func<bool> mustEnd)
+    internal async Task<Exception?> UploadAsync(JobContext job, Func<Task<Exception?>> upload)
     {
-        if (Rejections(bytes) >= needed) return error;
-        using var abort = new CancellationTokenSource();
-        var uploads = RepeatAsync(bytes, error, upload, abort.Token);
-        while (!uploads.IsCompleted && !mustEnd()) await Task.WhenAny(uploads, Task.Delay(100));
-        abort.CancelAfter(GraceMs);
-        try
+        var deadline = Environment.TickCount64 + DurationMs;
+        for (var tries = 1; ; tries++)
         {
-            return await uploads;
-        }
-        catch (OperationCanceledException)
-        {
-            return error;
-        }
-    }
-
-    private async Task<Exception?> RepeatAsync(
-        int bytes, Exception? error, Func<CancellationToken, Task<Exception?>> upload, CancellationToken abort)
-    {
-        await turn.WaitAsync(abort);
-        try
-        {
-            while (IsExceeded(error) && !IsConfirmedBy(bytes))
+            var error = await upload();
+            if (!IsExceeded(error)) return error;
+            if (tries < Tries && Environment.TickCount64 < deadline) continue;
+            if (tries == TriesIfMixed)
             {
-                await Task.Delay(Math.Clamp((Rejections(bytes) - QuickTries) * PauseStepMs, 0, MaxPauseMs), abort);
-                error = await upload(abort);
-                if (error is not null) abort.ThrowIfCancellationRequested();
+                lock (guard) (largestPassed, smallestRejected) = (0, int.MaxValue);
+                return error;
             }
-            return error;
+            if (!IsMixed) await Task.Delay(PauseMs);
+            if (!IsMixed || job.Stopped != StopReason.None) return error;
         }
-        finally
-        {
-            turn.Release();
-        }
-    }
-
-    // Records a rejection, and returns whether its size now counts as too large.
-    private bool IsConfirmedBy(int bytes)
-    {
-        lock (guard)
-        {
-            rejected = [.. rejected.Append(bytes).Order().Take(Confirmations)];
-            if (rejected.Count == Confirmations) needed = Reconfirmations;
-            return Rejections(bytes) >= needed;
-        }
-    }
-
-    private int Rejections(int bytes)
-    {
-        lock (guard) return rejected.Count(size => size <= bytes);
     }
 }
 
@@ -825,8 +794,9 @@ internal sealed class Worker(
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
     private sealed record Success(string Lease, JsonElement Result);
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
-    private sealed record Running(Assignment Task, JobContext Context, long Deadline)
+    private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
+        internal int Retries { get; set; } // of its report
         // It is set by the handler's end or by the shutdown, whichever comes first.
         internal TaskCompletionSource<object> Report { get; } = new();
         // A release would start a second copy of an exclusive job, and fail an at-most-once job.
@@ -944,7 +914,10 @@ internal sealed class Worker(
             else logger.LogError(failure, "The worker gets no jobs, and keeps trying: {Reason}", failure.Message);
         }
         outageSince ??= Now;
-        Thread.Sleep(temporary ? PollPaceMs(Now - outageSince.Value) : 1000);
+        var outageMs = Now - outageSince.Value;
+        var throttled = failure is FanfoldException { InnerException: FanfoldException { Status: 429 } };
+        if (throttled && outageMs > LeaseMs) Thread.Sleep(HeartbeatMs); // then haste saves no job
+        else Thread.Sleep(temporary ? PollPaceMs(outageMs) : 1000);
     }
 
     // The time between two polls when an outage or a shutdown has lasted this long. Most are short.
@@ -988,16 +961,16 @@ internal sealed class Worker(
     private void Start(string of, Assignment task)
     {
         var context = new JobContext(task.Job, task.Key, task.Attempt, task.Headers ?? []);
-        var running = new Running(task, context, task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue);
+        var running = new Running(task, context, task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue, of);
         held[task.Lease] = running;
-        _ = ReportAsync(of, running);
+        _ = ReportAsync(running);
         _ = OnOwnThread(() => _ = RunAsync(running));
     }
 
     private void Watch()
     {
         var halfway = StoppingFor > options.Drain.TotalMilliseconds / 2;
-        foreach (var (task, context, deadline) in held.Values)
+        foreach (var (task, context, deadline, _) in held.Values)
         {
             if (Now >= deadline) context.Stop(StopReason.Timeout);
             // Stopping an at-most-once job early would only make it fail.
@@ -1049,30 +1022,24 @@ internal sealed class Worker(
     }
 
     // A job whose report is dropped runs again, so this waits for a proxy that rejects everything.
-    private async Task ReportAsync(string of, Running running)
+    private async Task ReportAsync(Running of)
     {
-        var report = await running.Report.Task;
-        while (await ExamineAsync(of, running.Context, report) is ({ } error, var blamed))
+        var report = await of.Report.Task;
+        while (await ExamineAsync(of, report) is ({ } error, var blamed))
         {
-            if (blamed && await ReplaceAsync(of, running.Task, report, error)) break;
-            WarnOfUnsentReport(running.Task, error);
+            if (blamed && await ReplaceAsync(of, report, error)) break;
+            WarnOfUnsentReport(of.Task, error);
             await Task.Delay(Random.Shared.Next(250, 750)); // not in step with the polls
-            await pace.WaitAsync(default);
+            await pace.WaitAsync(of.Retries++, default);
         }
-        held.TryRemove(running.Task.Lease, out _);
+        held.TryRemove(of.Task.Lease, out _);
     }
 
     // Sends a report. If that is rejected, it returns the error, and whether its size or content is to blame.
-    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(string of, JobContext job, object report)
+    private async Task<(Exception? Error, bool Blamed)> ExamineAsync(Running of, object report)
     {
-        var (_, error) = await PostAsync(of, [report]);
-        if (BodyLimit.IsExceeded(error))
-        {
-            error = await bodyLimit.ConfirmAsync(
-                EncodeReports(of, [report]).Length, error,
-                upload: async abort => (await PostAsync(of, [report], abort)).Error,
-                mustEnd: () => job.Stopped != StopReason.None || StoppingFor >= 0);
-        }
+        var job = of.Context;
+        var error = await bodyLimit.UploadAsync(job, async () => (await PostAsync(of, [report])).Error);
         if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
@@ -1101,28 +1068,29 @@ internal sealed class Worker(
 
     // Fails a job whose report cannot be delivered, and returns whether a node has answered. Work that
     // has a result or a permanent error is not repeated.
-    private async Task<bool> ReplaceAsync(string of, Assignment task, object report, Exception why)
+    private async Task<bool> ReplaceAsync(Running of, object report, Exception why)
     {
         var permanent = report is Success || (report is Failure failure && failure.Error["permanent"] is true);
-        var (accepted, error) = await PostAsync(of, [Unreported(task, why, permanent)]);
+        var (accepted, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
         if (accepted)
         {
             logger.LogWarning(
                 "The attempt of job {Job} counts as failed, because its report was rejected: {Reason}",
-                task.Job, why.Message);
+                of.Task.Job, why.Message);
         }
         return error is null;
     }
 
     // There is no error if a node has answered, even that the session has ended, or if the worker has.
-    private async Task<(bool Accepted, Exception? Error)> PostAsync(
-        string of, object[] reports, CancellationToken? abort = null)
+    private async Task<(bool Accepted, Exception? Error)> PostAsync(Running of, object[] reports)
     {
+        byte[] body = [];
         try
         {
-            var body = EncodeReports(of, reports);
-            var cancel = abort ?? ended.Token;
-            var response = await nodes.SendBodyAsync("/v1/worker/report", body, QuietRetries, cancel, pace: pace);
+            body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
+            var response = await nodes.SendBodyAsync(
+                "/v1/worker/report", body, QuietRetries, ended.Token,
+                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token));
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
                 return (false, new FanfoldException("HTTP", "the response is not from a node") { Status = 200 });
@@ -1133,12 +1101,10 @@ internal sealed class Worker(
         }
         catch (Exception e)
         {
+            if (BodyLimit.IsExceeded(e)) bodyLimit.Rejected(body.Length);
             return (false, ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e);
         }
     }
-
-    private byte[] EncodeReports(string of, object[] reports) =>
-        Connection.Encode(new { session = of, options.Namespace, reports });
 
     // Without this warning, the job would seem to hang in its handler.
     private void WarnOfUnsentReport(Assignment task, Exception why)

@@ -100,17 +100,16 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 5)));
-        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9500)));
-        Check.Equal([9000, 1, 5, 9500], runs);
-        Check.Equal(12 + 1, uploads); // the body limit is confirmed only once
-        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 3);
+        Check.Equal([9000, 1, 5], runs);
+        Check.Equal(true, uploads <= 3); // a proxy may block a client that causes many more errors
+        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 2);
         Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
     }
 
     public static async Task AResultPassesBackendsWithDifferentBodyLimits(App app)
     {
         var uploads = 0;
-        await using var proxy = await StartProxy(app, report => report.Length > 9000 && ++uploads % 4 > 0 ? 413 : null);
+        await using var proxy = await StartProxy(app, report => report.Length > 9000 && uploads++ % 9 > 0 ? 413 : null);
         var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
         await app.StartAsync();
         for (var i = 0; i < 5; i++)
@@ -119,24 +118,12 @@ internal static class WorkerTests
         }
     }
 
-    // The second upload hangs, as on a slow link.
-    public static async Task AShutdownFailsAResultThatIsTooLargeInsteadOfAbandoningIt(App app)
+    public static async Task ARetryOvertakesReportsThatNeverPass(App _)
     {
-        var uploads = 0;
-        using var failed = new ManualResetEventSlim();
-        await using var proxy = await StartProxy(app, report =>
-        {
-            if (report.Length < 9000) return null;
-            if (Interlocked.Increment(ref uploads) > 1) failed.Wait(TimeSpan.FromMinutes(2));
-            return 413;
-        });
-        var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
-        await app.StartAsync();
-        var id = await app.Jobs.EnqueueAsync(type, 9000);
-        await Check.Eventually(() => uploads > 1);
-        app.Lifetime.StopApplication();
-        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(id));
-        failed.Set();
+        var pace = new RetryPace();
+        var stuck = Enumerable.Range(0, 100).Select(_ => pace.WaitAsync(0, default)).ToList();
+        await pace.WaitAsync(0, default);
+        Check.Equal(false, stuck.All(retry => retry.IsCompleted));
     }
 
     // A rate limit that counts denied requests would otherwise stay exceeded until the lease has ended.
