@@ -11,7 +11,6 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
-	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // chunkTimeout is how long one chunk of a result is retried before the upload starts over. The
@@ -38,7 +37,7 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 		for began := time.Now(); ; {
 			err := c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 				put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
-				return conn.PastBodyLimit(func() error {
+				return c.router.PastBodyLimit(func() error {
 					req := connect.NewRequest(put)
 					req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
 					_, err := api.PutChunk(ctx, req)

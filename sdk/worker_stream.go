@@ -15,7 +15,6 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // warnOutage warns that the worker is running but has no leader.
@@ -419,7 +418,8 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		}
 		return err
 	}
-	return conn.PastBodyLimit(func() error { return s.worker.client.router.Poll(p.ctx, p.base, false, send) })
+	router := s.worker.client.router
+	return router.PastBodyLimit(func() error { return router.Poll(p.ctx, p.base, false, send) })
 }
 
 // CloseRequest ends the poll after a goodbye.

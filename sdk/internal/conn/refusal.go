@@ -47,16 +47,37 @@ func (r *Router) RefusalPause(base string, outage time.Duration) time.Duration {
 	return 0
 }
 
-// A proxy's backends can have different body limits, so one response 413 proves little. The repeats
-// are brief, so that they do not occupy a slow link.
-const bodyLimitTries, bodyLimitTime = 12, time.Second
+// A proxy's backends can have different body limits, so one response 413 proves little. But most
+// proxies have one limit. So the repeats are few and brief: they occupy the link, and a proxy may
+// block a client that causes many errors.
+const (
+	bodyLimitTries, bodyLimitTime = 3, time.Second
+	mixedLimitTries               = 12 // once a repeat has passed
+	// Before it gives up, a request waits for the repeats of the others.
+	bodyLimitPause = 200 * time.Millisecond
+)
 
-// PastBodyLimit calls send, and repeats that for a moment while a proxy finds the request too large.
-func PastBodyLimit(send func() error) error {
+// PastBodyLimit calls send, and repeats that while a proxy may be wrong to find the request too
+// large.
+func (r *Router) PastBodyLimit(send func() error) error {
 	began := time.Now()
 	for tries := 1; ; tries++ {
 		err := send()
-		if !errors.Is(err, wire.ErrBodyTooLarge) || tries == bodyLimitTries || time.Since(began) >= bodyLimitTime {
+		if err == nil && tries > 1 {
+			r.mixedLimits.Store(true)
+		}
+		if !errors.Is(err, wire.ErrBodyTooLarge) {
+			return err
+		}
+		if tries == mixedLimitTries {
+			r.mixedLimits.Store(false)
+			return err
+		}
+		if r.mixedLimits.Load() || (tries < bodyLimitTries && time.Since(began) < bodyLimitTime) {
+			continue
+		}
+		time.Sleep(bodyLimitPause)
+		if !r.mixedLimits.Load() {
 			return err
 		}
 	}
