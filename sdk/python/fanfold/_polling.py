@@ -10,7 +10,7 @@ import socket
 import time
 
 from ._session import Message, Session
-from ._wire import TRY_TIMEOUT, Lost, Nodes, confirming_413
+from ._wire import TRY_TIMEOUT, Lost, Nodes
 
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
@@ -47,7 +47,7 @@ class Polling:
             self.send({**message, part: items[half:]})
             return
         call = functools.partial(self._call, "SendWork", request, waits=False)
-        response = confirming_413(call) if reports else call()
+        response = self._nodes.body_limit.confirm(call) if reports else call()
         with session.lock:
             session.receive(response)
 

@@ -16,7 +16,7 @@ from typing import Any
 from ._caught_stop import warn_of_caught_stop
 from ._client import Client
 from ._context import Context, Discard, Permanent, running
-from ._errors import Error, Invalid, TooLarge, Unavailable
+from ._errors import Error, Invalid, Unavailable
 from ._event_loop import Scope
 from ._expiry import retry_has_expired
 from ._hooks import Hooks
@@ -185,11 +185,6 @@ class Runner:
                     if stop.cause not in ("", "timeout"):
                         return RELEASE
                     warning.failed(e)
-                except TooLarge as e:
-                    if e._proxy_status != 413:
-                        raise
-                    # Another attempt would repeat the work and meet the same limit.
-                    raise Permanent(str(e)) from e
         finally:
             uploading_result.reset(uploading)
             on_retry.reset(token)

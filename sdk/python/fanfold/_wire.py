@@ -31,8 +31,6 @@ TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a c
 _SHORT_TRY, _SUSPECT_FOR = 1.0, 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
-_BODY_LIMIT_TRIES = 12
-_BODY_LIMIT_SECONDS = 1.0
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
 # By status: the codes that a node may send without an ErrorInfo.
 _BARE_CODES = {500: {"internal", "unknown"}, 501: {"unimplemented"}, 503: {"unavailable", *_PASSING}}
@@ -68,19 +66,46 @@ class Lost(Exception):
         self.sent = sent
 
 
-def confirming_413(request: Callable[[], T]) -> T:
-    """Makes a request, and repeats it immediately while a proxy rejects it as too large.
+class BodyLimit:
+    """Decides whether a request is too large for every route to the cluster.
 
-    A proxy's backends can have different limits, so the next try may pass.
+    One response 413 does not show that, because a proxy's backends can have different limits. But
+    most proxies have one limit. So the repeats are few and brief: they occupy the link, and a proxy
+    may block a client that causes many errors.
     """
-    give_up = time.monotonic() + _BODY_LIMIT_SECONDS
-    for _ in range(_BODY_LIMIT_TRIES - 1):
-        try:
-            return request()
-        except Refused as e:
-            if e.error._proxy_status != 413 or time.monotonic() >= give_up:
-                raise
-    return request()
+
+    _TRIES, _SECONDS = 3, 1.0
+    _TRIES_IF_MIXED = 12
+    _PAUSE = 0.2  # before it gives up, a request waits for the repeats of the others
+
+    def __init__(self) -> None:
+        self._mixed = False  # a repeat has passed
+
+    def confirm(self, request: Callable[[], T]) -> T:
+        """Makes a request, and repeats it while a proxy may be wrong to find it too large."""
+        deadline = time.monotonic() + self._SECONDS
+        tries = 1
+        while True:
+            try:
+                response = request()
+            except Refused as e:
+                if e.error._proxy_status != 413 or not self._await_repeat(tries, deadline):
+                    raise
+                tries += 1
+                continue
+            if tries > 1:
+                self._mixed = True
+            return response
+
+    def _await_repeat(self, tries: int, deadline: float) -> bool:
+        """Returns whether a request that was rejected this often gets another try."""
+        if tries == self._TRIES_IF_MIXED:
+            self._mixed = False
+            return False
+        if self._mixed or (tries < self._TRIES and time.monotonic() < deadline):
+            return True
+        time.sleep(self._PAUSE)
+        return self._mixed
 
 
 def base_url(address: str, scheme: str = "http") -> str:
@@ -127,6 +152,7 @@ class Nodes:
         self._left: set[str] = set()  # given addresses that have failed since they were last followed
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
+        self.body_limit = BodyLimit()
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         self.holders: set[object] = set()  # sessions that need connections even after close
@@ -317,7 +343,7 @@ class Nodes:
 
         def attempt(node: str, left: float) -> Any:
             post = functools.partial(self.post, node, method, body, min(left, wait + self.try_timeout()))
-            return json.loads(confirming_413(post) if uploading_result.get() else post())
+            return json.loads(self.body_limit.confirm(post) if uploading_result.get() else post())
 
         answer: dict[str, Any]
         answer, unknown = self._again(method, timeout, changes, attempt)

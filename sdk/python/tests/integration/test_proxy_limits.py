@@ -54,7 +54,7 @@ def proxy(fanfold_node, fanfold_client, monkeypatch):
     """A proxy with a worker behind it, whose task `text` returns a string of a given length."""
     monkeypatch.setattr(_wire.Nodes, "follow", lambda *_: False)  # keeps the worker on the proxy
     monkeypatch.setattr("fanfold._polling._WAIT", 0.1)
-    monkeypatch.setattr(_wire, "_BODY_LIMIT_SECONDS", 60.0)  # a slow machine gets all tries
+    monkeypatch.setattr(_wire.BodyLimit, "_SECONDS", 60.0)  # a slow machine gets all tries
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.node = fanfold_node.address
     server.rule = lambda *_: None
@@ -139,32 +139,45 @@ def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually, monkeypa
 def test_a_413_of_some_backends_is_repeated(proxy, clock, length, method):
     assert proxy.submit(1).result(30) == "x"
     clock.pauses.clear()
-    proxy.rule = lambda *request: reject_large(*request) if proxy.rejected[method] < 11 else None
+    proxy.rule = lambda *request: reject_large(*request) if proxy.rejected[method] < 2 else None
     assert proxy.submit(length).result(30) == "x" * length
-    assert proxy.rejected == {method: 11}
+    assert proxy.rejected == {method: 2}
     assert proxy.runs == [1, length]
     assert clock.pauses == []
 
 
-def test_a_slow_413_is_repeated_for_one_second(monkeypatch):
-    tries = []
+def test_a_413_is_repeated_often_only_after_a_repeat_has_passed(monkeypatch):
+    state = SimpleNamespace(now=0.0, tries=0)
+    fake_time = SimpleNamespace(monotonic=lambda: state.now, sleep=lambda _: None)
+    monkeypatch.setattr(_wire, "time", fake_time)
+    limit = _wire.BodyLimit()
 
-    def request():
-        tries.append(None)
-        raise _wire.refused(413, "", b"")
+    def tries(rejections, seconds=0.0):
+        def request():
+            state.now += seconds
+            state.tries += 1
+            if state.tries <= rejections:
+                raise _wire.refused(413, "", b"")
 
-    monkeypatch.setattr(_wire, "time", SimpleNamespace(monotonic=lambda: 0.4 * len(tries)))
-    with pytest.raises(_wire.Refused):
-        _wire.confirming_413(request)
-    assert len(tries) == 3
+        state.tries = 0
+        with contextlib.suppress(_wire.Refused):
+            limit.confirm(request)
+        return state.tries
+
+    assert tries(100) == 3
+    assert tries(100, seconds=2.0) == 1
+    assert tries(2) == 3
+    assert tries(8) == 9
+    assert tries(100) == 12
+    assert tries(100) == 3
 
 
-def test_a_rejected_upload_fails_the_job_after_one_run(proxy):
+def test_a_rejected_upload_follows_the_retry_policy(proxy):
     proxy.rule = reject_large
     with pytest.raises(JobFailed, match="raise its limit"):
         proxy.submit(CHUNKED).result(30)
-    assert proxy.runs == [CHUNKED]
-    assert proxy.rejected == {"PutChunk": 12}
+    assert proxy.runs == [CHUNKED] * 3
+    assert proxy.rejected == {"PutChunk": 3 * 3}
 
 
 def test_rejected_reports_wait_for_a_higher_limit(proxy, clock, eventually, caplog):
