@@ -101,15 +101,19 @@ async function upload(nodes) {
   return outbox.take(false).reports[0];
 }
 
-test("a result is uploaded if the last of 12 tries reaches a backend that accepts it", async (t) => {
+test("an upload gets 12 tries only after a repeat has passed", async (t) => {
   mockClock(t);
-  let tries = 0;
-  const nodes = await serve(t, () => [++tries % 12 === 0 ? 200 : 413]);
-  const { result } = await upload(nodes);
-  assert.equal(result?.blob.size, 300_000);
+  let statuses = [413, 413, 200, ...Array(11).fill(413), 200];
+  const nodes = await serve(t, () => [statuses.shift()]);
+  assert.equal((await upload(nodes)).result?.blob.size, 300_000);
+  for (const want of [12, 3]) {
+    statuses = Array(100).fill(413);
+    assert.equal((await upload(nodes)).failure.permanent, true);
+    assert.equal(100 - statuses.length, want);
+  }
 });
 
-for (const { latency, want } of [{ latency: 0, want: 12 }, { latency: 400, want: 3 }]) {
+for (const { latency, want } of [{ latency: 0, want: 3 }, { latency: 2000, want: 1 }]) {
   test(`a result fails permanently after ${want} responses 413 that take ${latency} ms each`, async (t) => {
     const clock = mockClock(t);
     let tries = 0;
@@ -148,13 +152,13 @@ async function deliver(t, rejections) {
 }
 
 test("reports are repeated after a 413 without a reconnect", async (t) => {
-  assert.deepEqual(await deliver(t, 11), { hellos: 1, warnings: [], pauses: [] });
+  assert.deepEqual(await deliver(t, 2), { hellos: 1, warnings: [], pauses: [] });
 });
 
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {
   const rounds = 35;
-  const { warnings, pauses } = await deliver(t, rounds * 12);
-  assert.deepEqual(pauses, Array(rounds).fill(1000));
+  const { warnings, pauses } = await deliver(t, rounds * 3);
+  assert.deepEqual(pauses, Array(rounds).fill([200, 1000]).flat());
   assert.equal(warnings.length, 2);
   assert.match(warnings[0], /raise the proxy's limit/);
 });

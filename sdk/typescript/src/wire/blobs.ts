@@ -2,7 +2,6 @@
 import { createHash, randomBytes } from "node:crypto";
 import type { FanfoldError } from "../errors";
 import { maxInline } from "../values";
-import { confirmBodyLimit } from "./body-limit";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
 import type { Nodes } from "./nodes";
@@ -23,7 +22,7 @@ export async function upload(
     const attempt = (node: string, timeout: number): Promise<Buffer> => {
       const put = (): Promise<Buffer> => nodes.post(node, "PutChunk", request, timeout);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
-      return result ? confirmBodyLimit(put) : put();
+      return result ? nodes.bodyLimit.confirm(put) : put();
     };
     await nodes.retry(deadline(), false, attempt, onRetry);
     sums.update(createHash("sha256").update(data).digest());

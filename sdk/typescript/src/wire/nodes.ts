@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
+import { BodyLimit } from "./body-limit";
 import { asFanfoldError, isFromProxy, isNodeError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
 
@@ -51,6 +52,7 @@ export class Nodes {
   /** A worker was welcomed here, so a 404 means that a proxy has lost its route for now. */
   hasSession = false;
   readonly namespace: string;
+  readonly bodyLimit = new BodyLimit();
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;

@@ -1,7 +1,6 @@
 // The two ways in which a session talks to the leader. Neither closes a connection on suspicion,
 // because the leader would take that for the death of the process.
 import { now } from "../duration";
-import { confirmBodyLimit } from "../wire/body-limit";
 import { readBody } from "../wire/connect";
 import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
@@ -84,7 +83,7 @@ export class PollChannel implements Channel {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const call = (): Promise<WorkResponse> => this.#call("SendWork", request);
-    const response = await (work.reports?.length ? confirmBodyLimit(call) : call());
+    const response = await (work.reports?.length ? session.nodes.bodyLimit.confirm(call) : call());
     session.receive(response);
     if (work.goodbye) this.close();
   }
