@@ -89,15 +89,15 @@ class WorkerTest < FanfoldTest
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(n, _) { results[runs.push(n).last].call } }, via:) do
         assert_match "cannot be serialized", exhaust(client.submit("t", 0)).message
-        assert_match "HTTP 413", exhaust(client.submit("t", 1)).message
+        2.times { assert_match "HTTP 413", exhaust(client.submit("t", 1)).message }
         assert_match "the report was rejected", exhaust(client.submit("t", 2)).message
         assert_equal "late", client.result(client.submit("t", 3))
       end
     end
-    assert_equal [0, 1, 2, 3], runs
-    assert_includes 2..4, rejected.count(413) # a proxy may block a client that causes many more
+    assert_equal [0, 1, 1, 2, 3], runs
+    assert_includes 3..5, rejected.count(413) # a proxy may block a client that causes many more
     assert_equal 6, rejected.count(403)
-    assert_equal 2, @log.string.scan("counts as failed").size
+    assert_equal 3, @log.string.scan("counts as failed").size
     assert_equal 1, @log.string.scan(/outcome of job \w{26} is not reported yet/).size
   end
 
@@ -156,8 +156,8 @@ class WorkerTest < FanfoldTest
     use_own_namespace
     turns = [413, nil] + ([*[413] * 8, nil] * 10)
     behind_proxy(->(body) { turns.shift if body.size > 9000 }) do |via|
-      with_worker({ "t" => ->(*) { "x" * 9000 } }, via:) do
-        5.times { assert_equal 9000, client.result(client.submit("t")).size }
+      with_worker({ "t" => ->(size, _) { "x" * size } }, via:) do
+        [9200, 9100, 9000].each { |size| assert_equal size, client.result(client.submit("t", size)).size }
       end
     end
   end

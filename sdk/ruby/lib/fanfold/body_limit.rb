@@ -2,47 +2,61 @@
 
 module Fanfold
   # Decides whether a report is too large for every route to the cluster. One response 413 does not
-  # show that, because a proxy's backends can have different limits.
+  # show that, because a proxy's backends can have different limits. But most proxies have one limit.
+  # Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
+  # So all reports share a few repeats, unless their size has passed before.
   class BodyLimit
-    # Most proxies have one limit. So the uploads are few and brief: they occupy the link and a slot,
-    # the attempt's timeouts keep running, and a proxy may block a client that causes many errors.
-    TRIES = 3
-    SECONDS = 1
-    TRIES_IF_MIXED = 12 # once a size that was rejected is known to pass
-    PAUSE = 0.2 # before giving up, so that the reports under way can show that
+    SHARED_REPEATS = 3
+    PERIOD = 60
+    WINDOW = 1 # for shared repeats, from a report's first try
+    TRIES_OF_KNOWN_SIZE = 12
+    PAUSE = 0.2 # before a report gives up, it waits whether another one of its size passes
 
     def initialize
       @lock = Mutex.new
-      forget
+      @largest_passed = @repeats_left = 0
+      @refill_at = -Float::INFINITY
     end
 
     def passed(bytes) = @lock.synchronize { @largest_passed = [@largest_passed, bytes].max }
 
     # Repeats the block, which uploads a report and returns its error or nil. The result is an error
-    # 413 only if the report counts as too large.
-    def upload(attempt, bytes)
-      deadline = Fanfold.now + SECONDS
+    # 413 only if the report counts as too large. An earlier error stands for the first try.
+    def upload(attempt, bytes, earlier_error)
+      began = Fanfold.now
       (1..).each do |tries|
-        error = yield
-        return error unless error&.status == 413
-
-        @lock.synchronize { @smallest_rejected = [@smallest_rejected, bytes].min }
-        next if tries < TRIES && Fanfold.now < deadline
-
-        forget if tries >= TRIES_IF_MIXED
-        sleep PAUSE unless mixed?
-        return error if tries >= TRIES_IF_MIXED || !mixed? || attempt.stopped
+        error = tries == 1 && earlier_error ? earlier_error : yield
+        @lock.synchronize { @repeats_left = SHARED_REPEATS } if !error && tries > 1 # the limits do differ
+        return error unless error&.status == 413 && await_repeat(attempt, bytes, tries, began)
       end
     end
 
     private
 
-    def mixed? = @lock.synchronize { @largest_passed >= @smallest_rejected }
+    # Returns whether a report that was rejected this often gets another try.
+    def await_repeat(attempt, bytes, tries, began)
+      if tries >= TRIES_OF_KNOWN_SIZE
+        @lock.synchronize { @largest_passed = 0 } # the limit has been lowered
+        return false
+      end
+      quick = Fanfold.now - began < WINDOW
+      return quick || !attempt.stopped if passed?(bytes)
+      return true if quick && take_repeat
 
-    def forget
+      sleep PAUSE
+      passed?(bytes)
+    end
+
+    def passed?(bytes) = @lock.synchronize { bytes <= @largest_passed }
+
+    def take_repeat
       @lock.synchronize do
-        @largest_passed = 0
-        @smallest_rejected = Float::INFINITY
+        if Fanfold.now > @refill_at
+          @repeats_left = SHARED_REPEATS
+          @refill_at = Fanfold.now + PERIOD
+        end
+        @repeats_left -= 1
+        @repeats_left >= 0
       end
     end
   end

@@ -29,7 +29,7 @@ module Fanfold
     WARNING_SECONDS = 60
     MAX_NAMED = 20
 
-    Entry = Struct.new(:attempt, :report, :thread)
+    Entry = Struct.new(:attempt, :report, :thread, :too_large) # the last is an error 413 that it got alone
 
     def initialize(connection, namespace)
       @connection = connection
@@ -90,6 +90,7 @@ module Fanfold
       return false if @uplink.locked? && reports.sum(&:bytesize) > BATCH_BYTES
 
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
+        entries.first.too_large = error if error.status == 413 && entries.one?
         return false if error.status == 413
         # The outage may have ended just before the empty request.
         return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
@@ -104,7 +105,7 @@ module Fanfold
     def deliver_apart(entry, done)
       runner = Thread.current
       Thread.new do
-        deliver_alone(entry.attempt, entry.report)
+        deliver_alone(entry.attempt, entry.report, entry.too_large)
         done.call(answered([entry]))
       rescue Exception => e # rubocop:disable Lint/RescueException
         runner.raise(e)
@@ -112,9 +113,9 @@ module Fanfold
     end
 
     # Returns when a node has answered the report or its replacement.
-    def deliver_alone(attempt, report)
+    def deliver_alone(attempt, report, too_large)
       (1..).each do |round|
-        error = @body_limit.upload(attempt, report.bytesize) do
+        error = @body_limit.upload(attempt, report.bytesize, round == 1 ? too_large : nil) do
           round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
         end
         error, blamed = confirm(attempt, report, error)
@@ -189,7 +190,16 @@ module Fanfold
 
     # Returns the error with which the request was rejected, unless its session has ended.
     def post(session, reports, retry_for: 0)
-      @connection.retrying(retry_for) { accepted?(session, reports) }
+      failures = 0
+      @connection.retrying(retry_for) do
+        accepted?(session, reports)
+      rescue Error => e
+        failures += 1 if e.status == 500 && e.transient?
+        raise if failures <= CONFIRMATIONS
+
+        # A proxy's repeated 500 often concerns one body. More retries would hold up the later reports.
+        raise Error.new("HTTP", e.message, status: 500)
+      end
       nil
     rescue Error => e
       e unless e.code == "STALE"
@@ -215,9 +225,6 @@ module Fanfold
       response["rejected"].empty?
     rescue Error => e
       pause_in_outage(e)
-      # A proxy's 500 often concerns one body. Quiet retries of that one would hold up the later reports.
-      raise Error.new("HTTP", e.message, status: 500) if e.status == 500 && e.transient?
-
       raise
     end
 
