@@ -699,8 +699,9 @@ internal sealed class RetryPace
     private const int PauseStepMs = 50;
     private const int MaxPauseMs = 3000;
     private readonly SemaphoreSlim turn = new(1), earned = new(0);
-    // The newest report with the fewest retries goes first, so that it overtakes those that never pass.
-    private readonly PriorityQueue<TaskCompletionSource, (int Retries, long Order)> waiting = new();
+    // A report's first retry overtakes the later retries of others, which may never pass. Otherwise the
+    // oldest goes first, because its attempt's timeout is the nearest.
+    private readonly PriorityQueue<TaskCompletionSource, (bool IsLater, long Order)> waiting = new();
     private long order;
     private int pauseMs;
 
@@ -714,7 +715,7 @@ internal sealed class RetryPace
     internal Task WaitAsync(int earlierRetries, CancellationToken cancel)
     {
         var admitted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        lock (waiting) waiting.Enqueue(admitted, (earlierRetries, --order));
+        lock (waiting) waiting.Enqueue(admitted, (earlierRetries > 0, ++order));
         _ = AdmitOneAsync();
         return admitted.Task.WaitAsync(cancel);
     }
@@ -729,50 +730,77 @@ internal sealed class RetryPace
     }
 }
 
+// The outcome of a request with reports. There is no error if a node has answered, even that the
+// session has ended, or if the worker has ended.
+internal readonly record struct Posted(bool Accepted, int Bytes, Exception? Error);
+
 // Decides whether a report is too large for every route to the cluster. One response 413 does not
-// show that, because a proxy's backends can have different limits.
+// show that, because a proxy's backends can have different limits. But most proxies have one limit.
+// Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
+// So all reports share a few repeats, unless their size has passed before.
 internal sealed class BodyLimit
 {
-    // Most proxies have one limit. So the uploads are few and brief: they occupy the link and a slot,
-    // the attempt's timeouts keep running, and a proxy may block a client that causes many errors.
-    private const int Tries = 3;
-    private const int DurationMs = 1000;
-    private const int TriesIfMixed = 12; // once a size that was rejected is known to pass
-    private const int PauseMs = 200; // before giving up, so that the reports under way can show that
+    private const int SharedRepeats = 3;
+    private const int PeriodMs = 60_000;
+    private const int WindowMs = 1000; // for shared repeats, from a report's first try
+    private const int TriesOfKnownSize = 12;
+    private const int PauseMs = 200; // before a report gives up, it waits whether another one of its size passes
     private readonly Lock guard = new();
-    private int largestPassed, smallestRejected = int.MaxValue;
-
-    private bool IsMixed => Volatile.Read(ref largestPassed) >= Volatile.Read(ref smallestRejected);
+    private int largestPassed, repeatsLeft;
+    private long refillAt = long.MinValue;
 
     internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
 
-    internal void Passed(int bytes)
-    {
-        lock (guard) largestPassed = Math.Max(largestPassed, bytes);
-    }
-
-    internal void Rejected(int bytes)
-    {
-        lock (guard) smallestRejected = Math.Min(smallestRejected, bytes);
-    }
-
     // Repeats the upload of a report, and returns its last error. That is an error 413 only if the
     // report counts as too large.
-    internal async Task<Exception?> UploadAsync(JobContext job, Func<Task<Exception?>> upload)
+    internal async Task<Exception?> UploadAsync(JobContext job, Func<Task<Posted>> upload)
     {
-        var deadline = Environment.TickCount64 + DurationMs;
+        var began = Environment.TickCount64;
         for (var tries = 1; ; tries++)
         {
-            var error = await upload();
-            if (!IsExceeded(error)) return error;
-            if (tries < Tries && Environment.TickCount64 < deadline) continue;
-            if (tries == TriesIfMixed)
+            var (_, bytes, error) = await upload();
+            if (error is null) Passed(bytes, tries);
+            if (!IsExceeded(error) || !await AwaitRepeatAsync(job, bytes, tries, began)) return error;
+        }
+    }
+
+    private void Passed(int bytes, int tries)
+    {
+        lock (guard)
+        {
+            largestPassed = Math.Max(largestPassed, bytes);
+            if (tries > 1) repeatsLeft = SharedRepeats; // the limits do differ
+        }
+    }
+
+    // Returns whether a report that was rejected this often gets another try.
+    private async Task<bool> AwaitRepeatAsync(JobContext job, int bytes, int tries, long began)
+    {
+        if (tries >= TriesOfKnownSize)
+        {
+            lock (guard) largestPassed = 0; // the limit has been lowered
+            return false;
+        }
+        var quick = Environment.TickCount64 - began < WindowMs;
+        if (HasPassed(bytes)) return quick || job.Stopped == StopReason.None;
+        if (quick && TakeRepeat()) return true;
+        await Task.Delay(PauseMs);
+        return HasPassed(bytes);
+    }
+
+    private bool HasPassed(int bytes) => bytes <= Volatile.Read(ref largestPassed);
+
+    private bool TakeRepeat()
+    {
+        lock (guard)
+        {
+            if (Environment.TickCount64 > refillAt)
             {
-                lock (guard) (largestPassed, smallestRejected) = (0, int.MaxValue);
-                return error;
+                repeatsLeft = SharedRepeats;
+                refillAt = Environment.TickCount64 + PeriodMs;
             }
-            if (!IsMixed) await Task.Delay(PauseMs);
-            if (!IsMixed || job.Stopped != StopReason.None) return error;
+            repeatsLeft--;
+            return repeatsLeft >= 0;
         }
     }
 }
@@ -1039,7 +1067,7 @@ internal sealed class Worker(
     private async Task<(Exception? Error, bool Blamed)> ExamineAsync(Running of, object report)
     {
         var job = of.Context;
-        var error = await bodyLimit.UploadAsync(job, async () => (await PostAsync(of, [report])).Error);
+        var error = await bodyLimit.UploadAsync(job, () => PostAsync(of, [report]));
         if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
@@ -1051,7 +1079,7 @@ internal sealed class Worker(
         for (var i = 0; i < Confirmations && IsSuspect(job, error); i++)
         {
             await Task.Delay(ConfirmationPauseMs);
-            (_, error) = await PostAsync(of, [report]);
+            (_, _, error) = await PostAsync(of, [report]);
         }
         return (error, IsSuspect(job, error) && !IsUnreliable);
     }
@@ -1071,7 +1099,7 @@ internal sealed class Worker(
     private async Task<bool> ReplaceAsync(Running of, object report, Exception why)
     {
         var permanent = report is Success || (report is Failure failure && failure.Error["permanent"] is true);
-        var (accepted, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
+        var (accepted, _, error) = await PostAsync(of, [Unreported(of.Task, why, permanent)]);
         if (accepted)
         {
             logger.LogWarning(
@@ -1081,8 +1109,7 @@ internal sealed class Worker(
         return error is null;
     }
 
-    // There is no error if a node has answered, even that the session has ended, or if the worker has.
-    private async Task<(bool Accepted, Exception? Error)> PostAsync(Running of, object[] reports)
+    private async Task<Posted> PostAsync(Running of, object[] reports)
     {
         byte[] body = [];
         try
@@ -1093,16 +1120,16 @@ internal sealed class Worker(
                 beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token));
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
-                return (false, new FanfoldException("HTTP", "the response is not from a node") { Status = 200 });
+                var error = new FanfoldException("HTTP", "the response is not from a node") { Status = 200 };
+                return new(false, body.Length, error);
             }
             pace.Passed();
-            bodyLimit.Passed(body.Length);
-            return (rejected.GetArrayLength() == 0, null);
+            return new(rejected.GetArrayLength() == 0, body.Length, null);
         }
         catch (Exception e)
         {
-            if (BodyLimit.IsExceeded(e)) bodyLimit.Rejected(body.Length);
-            return (false, ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" } ? null : e);
+            var isOver = ended.IsCancellationRequested || e is FanfoldException { Code: "STALE" };
+            return new(false, body.Length, isOver ? null : e);
         }
     }
 

@@ -100,9 +100,10 @@ internal static class WorkerTests
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)));
         Check.Equal("x", await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1)));
         await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 5)));
-        Check.Equal([9000, 1, 5], runs);
-        Check.Equal(true, uploads <= 3); // a proxy may block a client that causes many more errors
-        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 2);
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9500)));
+        Check.Equal([9000, 1, 5, 9500], runs);
+        Check.Equal(true, uploads <= 2 + 3); // a proxy may block a client that causes many more errors
+        await Check.Eventually(() => app.Logged.Count(line => line.Contains("counts as failed")) == 3);
         Check.Equal(1, app.Logged.Count(line => line.Contains("is not reported yet")));
     }
 
@@ -112,16 +113,17 @@ internal static class WorkerTests
         await using var proxy = await StartProxy(app, report => report.Length > 9000 && uploads++ % 9 > 0 ? 413 : null);
         var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
         await app.StartAsync();
-        for (var i = 0; i < 5; i++)
+        foreach (var length in (int[])[9200, 9100, 9000])
         {
-            Check.Equal(9000, (await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9000)))?.Length);
+            var id = await app.Jobs.EnqueueAsync(type, length);
+            Check.Equal(length, (await app.Jobs.ResultAsync<string>(id))?.Length);
         }
     }
 
     public static async Task ARetryOvertakesReportsThatNeverPass(App _)
     {
         var pace = new RetryPace();
-        var stuck = Enumerable.Range(0, 100).Select(_ => pace.WaitAsync(0, default)).ToList();
+        var stuck = Enumerable.Range(0, 100).Select(_ => pace.WaitAsync(1, default)).ToList();
         await pace.WaitAsync(0, default);
         Check.Equal(false, stuck.All(retry => retry.IsCompleted));
     }
