@@ -10,7 +10,7 @@ import socket
 import time
 
 from ._session import Message, Session
-from ._wire import TRY_TIMEOUT, Lost, Nodes
+from ._wire import TRY_TIMEOUT, Lost, Nodes, Refused
 
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
@@ -40,16 +40,28 @@ class Polling:
         session = self._session
         request = {"session": session.id, "namespace": self._hello["namespace"], "work": message}
         logs, reports = message.get("logs", []), message.get("reports", [])
-        if len(logs) + len(reports) > 1 and len(json.dumps(request)) > _REQUEST_MAX:
-            part, items = ("logs", logs) if logs else ("reports", reports)  # logs come first
-            half = (len(items) + 1) // 2
-            self.send({part: items[:half]})
-            self.send({**message, part: items[half:]})
+        size = len(json.dumps(request))
+        divisible = len(logs) + len(reports) > 1
+        if divisible and size > _REQUEST_MAX:
+            self._send_in_parts(message)
             return
         call = functools.partial(self._call, "SendWork", request, waits=False)
-        response = self._nodes.body_limit.confirm(call) if reports else call()
+        try:
+            response = self._nodes.body_limit.confirm(size, call) if reports else call()
+        except Refused as e:
+            if not divisible or e.error._proxy_status != 413:
+                raise
+            self._send_in_parts(message)
+            return
         with session.lock:
             session.receive(response)
+
+    def _send_in_parts(self, message: Message) -> None:
+        part = "logs" if message.get("logs") else "reports"  # logs come first
+        items = message[part]
+        half = (len(items) + 1) // 2
+        self.send({part: items[:half]})
+        self.send({**message, part: items[half:]})
 
     def receive(self) -> Message:
         """The caller must have given the previous result to the session, or it comes again."""

@@ -70,42 +70,61 @@ class BodyLimit:
     """Decides whether a request is too large for every route to the cluster.
 
     One response 413 does not show that, because a proxy's backends can have different limits. But
-    most proxies have one limit. So the repeats are few and brief: they occupy the link, and a proxy
-    may block a client that causes many errors.
+    most proxies have one limit. Repeats then only occupy the link, and a proxy may block a client
+    that causes many errors. So all requests share a few repeats, unless their size has passed before.
     """
 
-    _TRIES, _SECONDS = 3, 1.0
-    _TRIES_IF_MIXED = 12
-    _PAUSE = 0.2  # before it gives up, a request waits for the repeats of the others
+    _SHARED_REPEATS, _PERIOD = 3, 60.0
+    _WINDOW = 1.0  # for shared repeats, from a request's first try
+    _TRIES_OF_KNOWN_SIZE = 12
+    _PAUSE = 0.2  # before a request gives up, it waits whether another one of its size passes
 
     def __init__(self) -> None:
-        self._mixed = False  # a repeat has passed
+        # There is no lock, which a fork could inherit while it is held. A race costs one repeat.
+        self._largest_passed = self._repeats_left = 0
+        self._refill_at = float("-inf")
 
-    def confirm(self, request: Callable[[], T]) -> T:
+    def confirm(self, size: int, request: Callable[[], T]) -> T:
         """Makes a request, and repeats it while a proxy may be wrong to find it too large."""
-        deadline = time.monotonic() + self._SECONDS
-        tries = 1
+        began = time.monotonic()
+        rejections: list[Refused] = []
         while True:
             try:
                 response = request()
+                break
             except Refused as e:
-                if e.error._proxy_status != 413 or not self._await_repeat(tries, deadline):
+                rejections.append(e)
+                if e.error._proxy_status != 413 or not self._await_repeat(size, len(rejections), began):
                     raise
-                tries += 1
-                continue
-            if tries > 1:
-                self._mixed = True
-            return response
+            except Lost:
+                # On a slow link, a repeat times out behind the rejected body, and so would a retry.
+                if rejections and size > self._largest_passed:
+                    raise rejections[-1] from None
+                raise
+        self._largest_passed = max(self._largest_passed, size)
+        if rejections:  # the limits do differ
+            self._repeats_left = self._SHARED_REPEATS
+        return response
 
-    def _await_repeat(self, tries: int, deadline: float) -> bool:
+    def _await_repeat(self, size: int, tries: int, began: float) -> bool:
         """Returns whether a request that was rejected this often gets another try."""
-        if tries == self._TRIES_IF_MIXED:
-            self._mixed = False
+        if tries >= self._TRIES_OF_KNOWN_SIZE:
+            self._largest_passed = 0  # the limit has been lowered
             return False
-        if self._mixed or (tries < self._TRIES and time.monotonic() < deadline):
+        if size <= self._largest_passed:
+            return True
+        if time.monotonic() - began < self._WINDOW and self._take_repeat():
             return True
         time.sleep(self._PAUSE)
-        return self._mixed
+        return size <= self._largest_passed
+
+    def _take_repeat(self) -> bool:
+        now = time.monotonic()
+        if now > self._refill_at:
+            self._repeats_left = self._SHARED_REPEATS
+            self._refill_at = now + self._PERIOD
+        self._repeats_left -= 1
+        return self._repeats_left >= 0
 
 
 def base_url(address: str, scheme: str = "http") -> str:
@@ -343,7 +362,7 @@ class Nodes:
 
         def attempt(node: str, left: float) -> Any:
             post = functools.partial(self.post, node, method, body, min(left, wait + self.try_timeout()))
-            return json.loads(self.body_limit.confirm(post) if uploading_result.get() else post())
+            return json.loads(self.body_limit.confirm(len(body), post) if uploading_result.get() else post())
 
         answer: dict[str, Any]
         answer, unknown = self._again(method, timeout, changes, attempt)
@@ -440,7 +459,7 @@ def _refused_by_proxy(status: int, after: str, body: bytes) -> Refused:
 def _is_from_node(status: int, error: dict[str, Any]) -> bool:
     """Gateways write JSON with a `code` too, and their outage must not look like a rejection."""
     code, details = error.get("code"), error.get("details")
-    if not isinstance(code, str):
+    if not isinstance(code, str) or status == 413:  # nodes never send that status to a call
         return False
     if status != 404 and status < 500:
         return True

@@ -54,7 +54,7 @@ def proxy(fanfold_node, fanfold_client, monkeypatch):
     """A proxy with a worker behind it, whose task `text` returns a string of a given length."""
     monkeypatch.setattr(_wire.Nodes, "follow", lambda *_: False)  # keeps the worker on the proxy
     monkeypatch.setattr("fanfold._polling._WAIT", 0.1)
-    monkeypatch.setattr(_wire.BodyLimit, "_SECONDS", 60.0)  # a slow machine gets all tries
+    monkeypatch.setattr(_wire.BodyLimit, "_WINDOW", 60.0)  # a slow machine gets all tries
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.node = fanfold_node.address
     server.rule = lambda *_: None
@@ -98,19 +98,21 @@ def reject_large(_method, body):
 
 
 @pytest.mark.parametrize(
-    ("status", "body", "lasted", "pause"),
+    ("status", "body", "lasted", "heartbeat", "pauses"),
     [
-        (429, b"", 1.9, 0.0),
-        (429, b"", 14.9, 0.3),
-        (429, b"", 15.0, 3.0),
-        (502, b"", 2.0, 0.3),
-        (503, b"", 15.0, 0.3),
-        (504, b"", 15.0, 0.3),
-        pytest.param(503, b'{"code": "unavailable"}', 15.0, 0.0, id="from a node"),
+        (429, b"", 14.9, 5.0, [0.3, 0.3, 0.3]),
+        (429, b"", 15.0, 5.0, [0.3, 3.0, 3.0]),
+        (429, b"", 15.0, 1.0, [0.3, 1.0, 1.0]),
+        (502, b"", 2.0, 5.0, [0.3, 0.3, 0.3]),
+        (503, b"", 15.0, 5.0, [0.3, 0.3, 0.3]),
+        (504, b"", 15.0, 5.0, [0.3, 0.3, 0.3]),
+        pytest.param(503, b'{"code": "unavailable"}', 15.0, 5.0, [0.0] * 3, id="from a node"),
     ],
 )
-def test_reconnection_slows_down_in_an_outage(monkeypatch, clock, status, body, lasted, pause):
-    session = SimpleNamespace(name="w", closed=False)
+def test_reconnection_slows_down_in_an_outage(
+    monkeypatch, clock, status, body, lasted, heartbeat, pauses
+):
+    session = SimpleNamespace(name="w", closed=False, heartbeat=heartbeat)
 
     def connect(*_):
         session.closed = len(clock.pauses) == 3
@@ -122,11 +124,10 @@ def test_reconnection_slows_down_in_an_outage(monkeypatch, clock, status, body, 
     connection = _connection.Connection(session, nodes, warn_after=5.0)
     monkeypatch.setattr(connection, "_connect", connect)
     connection.run()
-    assert clock.pauses == [0.0, pause, pause]
+    assert clock.pauses == pauses
 
 
-def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually, monkeypatch):
-    monkeypatch.setattr(_connection, "_OUTAGE_AFTER", 0.0)
+def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually):
     assert proxy.submit(1).result(30) == "x"
     proxy.rule = lambda *_: 502
     eventually(lambda: proxy.rejected["PollWork"] >= 5)
@@ -146,13 +147,13 @@ def test_a_413_of_some_backends_is_repeated(proxy, clock, length, method):
     assert clock.pauses == []
 
 
-def test_a_413_is_repeated_often_only_after_a_repeat_has_passed(monkeypatch):
+def test_requests_share_few_repeats_unless_their_size_has_passed(monkeypatch):
     state = SimpleNamespace(now=0.0, tries=0)
     fake_time = SimpleNamespace(monotonic=lambda: state.now, sleep=lambda _: None)
     monkeypatch.setattr(_wire, "time", fake_time)
     limit = _wire.BodyLimit()
 
-    def tries(rejections, seconds=0.0):
+    def tries(size, rejections=100, seconds=0.0):
         def request():
             state.now += seconds
             state.tries += 1
@@ -161,15 +162,36 @@ def test_a_413_is_repeated_often_only_after_a_repeat_has_passed(monkeypatch):
 
         state.tries = 0
         with contextlib.suppress(_wire.Refused):
-            limit.confirm(request)
+            limit.confirm(size, request)
         return state.tries
 
-    assert tries(100) == 3
-    assert tries(100, seconds=2.0) == 1
-    assert tries(2) == 3
-    assert tries(8) == 9
-    assert tries(100) == 12
-    assert tries(100) == 3
+    assert tries(10, seconds=2.0) == 1
+    assert [tries(10), tries(10)] == [4, 1]
+    state.now += 61
+    assert tries(10, rejections=3) == 4
+    assert tries(20) == 4
+    assert tries(10, rejections=8) == 9
+    assert [tries(10), tries(10)] == [12, 4]  # the limit has been lowered
+
+
+def test_a_repeat_that_times_out_leaves_the_413_standing():
+    errors = [_wire.Lost(TimeoutError(), sent=True), _wire.refused(413, "", b"")]
+
+    def request():
+        raise errors.pop()
+
+    with pytest.raises(_wire.Refused):
+        _wire.BodyLimit().confirm(10, request)
+
+
+def test_reports_that_are_too_large_together_are_sent_apart(proxy, eventually):
+    # While the first report is rejected, the others collect behind it.
+    proxy.rule = lambda method, _: 502 if method == "SendWork" else None
+    jobs = [proxy.submit(LIMIT // 2) for _ in range(3)]
+    eventually(lambda: len(proxy.runs) == 3)
+    proxy.rule = reject_large
+    assert [len(job.result(30)) for job in jobs] == [LIMIT // 2] * 3
+    assert len(proxy.runs) == 3
 
 
 def test_a_rejected_upload_follows_the_retry_policy(proxy):
@@ -177,7 +199,7 @@ def test_a_rejected_upload_follows_the_retry_policy(proxy):
     with pytest.raises(JobFailed, match="raise its limit"):
         proxy.submit(CHUNKED).result(30)
     assert proxy.runs == [CHUNKED] * 3
-    assert proxy.rejected == {"PutChunk": 3 * 3}
+    assert proxy.rejected == {"PutChunk": 3 + 3}
 
 
 def test_rejected_reports_wait_for_a_higher_limit(proxy, clock, eventually, caplog):
