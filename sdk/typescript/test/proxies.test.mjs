@@ -45,13 +45,13 @@ async function serve(t, respond) {
 }
 
 /** Connects a session that sends `message` after each welcome. Returns its warnings. */
-function connect(nodes, message) {
+function connect(nodes, message, heartbeatInterval = 600_000) {
   const warnings = [];
   const unsent = [];
   const session = {
     nodes,
     key: 1n,
-    heartbeatInterval: 600_000,
+    heartbeatInterval,
     hello: () => ({}),
     held: () => [],
     welcome: () => unsent.push(message),
@@ -69,6 +69,7 @@ const info = { type: "fanfold.v1.ErrorInfo", value: ErrorInfo.encode({ code: "OV
 const overloaded = JSON.stringify({ code: "resource_exhausted", details: [info] });
 const outages = [
   { name: "a proxy's 429", response: [429, "slow down"], pauses: [300, 300, 3000] },
+  { name: "a proxy's 429 with a short lease", response: [429, ""], heartbeat: 1000, pauses: [300, 300, 1000] },
   { name: "a proxy's 502", response: [502, "<html>"], pauses: [300, 300, 300] },
   { name: "a proxy's 503", response: [503, '{"code":"no_upstream"}'], pauses: [300, 300, 300] },
   { name: "a proxy's 504", response: [504, ""], pauses: [300, 300, 300] },
@@ -76,17 +77,17 @@ const outages = [
   { name: "a node's 429", response: [429, overloaded], pauses: [] },
   { name: "a node's 504", response: [504, '{"code":"deadline_exceeded"}'], pauses: [] },
 ];
-for (const { name, response, pauses } of outages) {
+for (const { name, response, heartbeat, pauses } of outages) {
   test(`${name} adds ${pauses.join(", ") || "no"} ms to the pauses in an outage`, async (t) => {
     const clock = mockClock(t);
-    const times = [0, 1900, 2000, 14_500, 15_000];
+    const times = [0, 14_500, 15_000];
     const done = gate();
     const nodes = await serve(t, () => {
       if (times.length === 0) return done.open();
       clock.ms = times.shift();
       return response;
     });
-    connect(nodes);
+    connect(nodes, undefined, heartbeat);
     await done;
     assert.deepEqual(clock.pauses, pauses);
   });
@@ -101,19 +102,23 @@ async function upload(nodes) {
   return outbox.take(false).reports[0];
 }
 
-test("an upload gets 12 tries only after a repeat has passed", async (t) => {
-  mockClock(t);
-  let statuses = [413, 413, 200, ...Array(11).fill(413), 200];
+test("uploads share three repeats a minute, unless their size has passed before", async (t) => {
+  const clock = mockClock(t);
+  let statuses;
   const nodes = await serve(t, () => [statuses.shift()]);
-  assert.equal((await upload(nodes)).result?.blob.size, 300_000);
-  for (const want of [12, 3]) {
+  const rejectedTries = async () => {
     statuses = Array(100).fill(413);
     assert.equal((await upload(nodes)).failure.permanent, true);
-    assert.equal(100 - statuses.length, want);
-  }
+    return 100 - statuses.length;
+  };
+  assert.deepEqual([await rejectedTries(), await rejectedTries()], [4, 1]);
+  clock.ms += 60_001;
+  statuses = [413, 413, 413, 200, ...Array(11).fill(413), 200];
+  assert.equal((await upload(nodes)).result?.blob.size, 300_000);
+  assert.deepEqual([await rejectedTries(), await rejectedTries()], [12, 4]);
 });
 
-for (const { latency, want } of [{ latency: 0, want: 3 }, { latency: 2000, want: 1 }]) {
+for (const { latency, want } of [{ latency: 0, want: 4 }, { latency: 2000, want: 1 }]) {
   test(`a result fails permanently after ${want} responses 413 that take ${latency} ms each`, async (t) => {
     const clock = mockClock(t);
     let tries = 0;
@@ -129,10 +134,11 @@ for (const { latency, want } of [{ latency: 0, want: 3 }, { latency: 2000, want:
 }
 
 /** Sends a report through a proxy that buffers requests, and rejects the first tries. */
-async function deliver(t, rejections) {
+async function deliver(t, rejections, reports = [report]) {
   const clock = mockClock(t);
   t.mock.timers.enable({ apis: ["setInterval"] }); // heartbeats would keep the process alive
   const delivered = gate();
+  const fences = [];
   let hellos = 0;
   const nodes = await serve(t, (method, body) => {
     if (method === "ClusterStatus") return proxied;
@@ -142,12 +148,15 @@ async function deliver(t, rejections) {
       hellos++;
       return [200, welcome];
     }
-    if (rejections-- > 0) return [413];
-    delivered.open(SendWorkRequest.decode(body).work.reports[0].fence);
+    const [{ fence }, ...others] = SendWorkRequest.decode(body).work.reports;
+    if (rejections-- > 0 || others.length > 0) return [413];
+    fences.push(fence);
+    if (fences.length === reports.length) delivered.open();
     return [200];
   });
-  const warnings = connect(nodes, { reports: [report] });
-  assert.equal(await delivered, report.fence);
+  const warnings = connect(nodes, { reports });
+  await delivered;
+  assert.deepEqual(fences, reports.map(({ fence }) => fence));
   return { hellos, warnings, pauses: clock.pauses };
 }
 
@@ -155,9 +164,14 @@ test("reports are repeated after a 413 without a reconnect", async (t) => {
   assert.deepEqual(await deliver(t, 2), { hellos: 1, warnings: [], pauses: [] });
 });
 
+test("reports that are too large together are sent apart", async (t) => {
+  const { hellos, warnings } = await deliver(t, 0, ["A", "B", "C"].map((fence) => ({ ...report, fence })));
+  assert.deepEqual({ hellos, warnings }, { hellos: 1, warnings: [] });
+});
+
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {
   const rounds = 35;
-  const { warnings, pauses } = await deliver(t, rounds * 3);
+  const { warnings, pauses } = await deliver(t, rounds + 3);
   assert.deepEqual(pauses, Array(rounds).fill([200, 1000]).flat());
   assert.equal(warnings.length, 2);
   assert.match(warnings[0], /raise the proxy's limit/);

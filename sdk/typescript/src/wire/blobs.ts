@@ -22,7 +22,7 @@ export async function upload(
     const attempt = (node: string, timeout: number): Promise<Buffer> => {
       const put = (): Promise<Buffer> => nodes.post(node, "PutChunk", request, timeout);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
-      return result ? nodes.bodyLimit.confirm(put) : put();
+      return result ? nodes.bodyLimit.confirm(request.length, put) : put();
     };
     await nodes.retry(deadline(), false, attempt, onRetry);
     sums.update(createHash("sha256").update(data).digest());

@@ -1,45 +1,58 @@
-// A load balancer's backends may differ in their body limits, so one response 413 proves little. But
-// most proxies have one limit. So the repeats are few and brief: they occupy the link, heartbeats wait
-// behind them, and a proxy may block a client that causes many errors.
+// A proxy's backends can have different body limits, so one response 413 proves little. But most
+// proxies have one limit. Repeats then only occupy the link, and a proxy may block a client that causes
+// many errors. So all requests share a few repeats, unless their size has passed before.
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
 
-const maxTries = 3;
-const repeatWindow = 1000;
-const maxTriesIfMixed = 12;
-const lastPause = 200; // before it gives up, a request waits for the repeats of the others
+const sharedRepeats = 3;
+const period = 60_000;
+const repeatWindow = 1000; // for shared repeats, from a request's first try
+const triesOfKnownSize = 12;
+const lastPause = 200; // before a request gives up, it waits whether another one of its size passes
 
 export function isOverBodyLimit(error: unknown): boolean {
   return error instanceof FanfoldError && error.proxyStatus === 413;
 }
 
 export class BodyLimit {
-  /** A repeat has passed. */
-  #mixed = false;
+  #largestPassed = 0;
+  #repeatsLeft = 0;
+  #refillAt = -Infinity;
 
-  /** Calls `send`, and repeats it after a 413, so that another backend may accept it. */
-  async confirm<T>(send: () => Promise<T>): Promise<T> {
-    const deadline = now() + repeatWindow;
+  /** Calls `send`, and repeats it while a proxy may be wrong to find its `size` too large. */
+  async confirm<T>(size: number, send: () => Promise<T>): Promise<T> {
+    const began = now();
     for (let tries = 1; ; tries++) {
       try {
         const response = await send();
-        if (tries > 1) this.#mixed = true;
+        this.#largestPassed = Math.max(this.#largestPassed, size);
+        if (tries > 1) this.#repeatsLeft = sharedRepeats; // the limits do differ
         return response;
       } catch (error) {
-        if (!isOverBodyLimit(error) || !(await this.#awaitRepeat(tries, deadline))) throw error;
+        if (!isOverBodyLimit(error) || !(await this.#awaitRepeat(size, tries, began))) throw error;
       }
     }
   }
 
   /** Returns whether a request that was rejected this often gets another try. */
-  async #awaitRepeat(tries: number, deadline: number): Promise<boolean> {
-    if (tries === maxTriesIfMixed) {
-      this.#mixed = false;
+  async #awaitRepeat(size: number, tries: number, began: number): Promise<boolean> {
+    if (tries >= triesOfKnownSize) {
+      this.#largestPassed = 0; // the limit has been lowered
       return false;
     }
-    if (this.#mixed || (tries < maxTries && now() < deadline)) return true;
+    if (size <= this.#largestPassed) return true;
+    if (now() - began < repeatWindow && this.#takeRepeat()) return true;
     await sleep(lastPause);
-    return this.#mixed;
+    return size <= this.#largestPassed;
+  }
+
+  #takeRepeat(): boolean {
+    if (now() > this.#refillAt) {
+      this.#repeatsLeft = sharedRepeats;
+      this.#refillAt = now() + period;
+    }
+    this.#repeatsLeft--;
+    return this.#repeatsLeft >= 0;
   }
 }

@@ -93,6 +93,10 @@ export function isNodeError(body: Buffer): boolean {
 /** Returns the error of a response whose status is not 200. It may come from a proxy. */
 export function responseError(response: IncomingMessage, body: Buffer): FanfoldError {
   const status = response.statusCode ?? 0;
+  if (status === 413) {
+    // Nodes never send this status to a call, whatever its body says.
+    return new FanfoldError("TOO_LARGE", "a proxy rejected the request as too large: raise its limit");
+  }
   try {
     const error = JSON.parse(body.toString()) as ConnectError;
     // Gateways write JSON with a code too, and their outage must not look like a rejection.
@@ -101,7 +105,6 @@ export function responseError(response: IncomingMessage, body: Buffer): FanfoldE
   } catch {
     // It is not a node's response.
   }
-  if (status === 413) return new FanfoldError("TOO_LARGE", "a proxy rejected the request as too large: raise its limit");
   const code = status === 429 ? "OVERLOADED" : status >= 500 || status === 408 ? "OUTCOME_UNKNOWN" : "HTTP";
   const error = new FanfoldError(code, `unexpected HTTP status ${status}: ${JSON.stringify(body.toString("utf8", 0, 200))}`);
   error.retryAfter = Math.min(Number(response.headers["retry-after"]) || 0, 60) * 1000;

@@ -1,6 +1,7 @@
 // The two ways in which a session talks to the leader. Neither closes a connection on suspicion,
 // because the leader would take that for the death of the process.
 import { now } from "../duration";
+import { isOverBodyLimit } from "../wire/body-limit";
 import { readBody } from "../wire/connect";
 import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
@@ -83,9 +84,23 @@ export class PollChannel implements Channel {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const call = (): Promise<WorkResponse> => this.#call("SendWork", request);
-    const response = await (work.reports?.length ? session.nodes.bodyLimit.confirm(call) : call());
+    const reports = work.reports ?? [];
+    let response: WorkResponse;
+    try {
+      response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
+    } catch (error) {
+      if (reports.length < 2 || !isOverBodyLimit(error)) throw error;
+      return this.#sendInParts(work);
+    }
     session.receive(response);
     if (work.goodbye) this.close();
+  }
+
+  /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
+  async #sendInParts({ logs = [], progress = [], reports = [], ...rest }: WorkRequest): Promise<void> {
+    const half = Math.floor(reports.length / 2);
+    await this.send({ logs, progress, reports: reports.slice(0, half) });
+    await this.send({ ...rest, reports: reports.slice(half) });
   }
 
   async #call(method: string, body: Buffer): Promise<WorkResponse> {

@@ -30,7 +30,7 @@ const bodyLimitWarnEvery = 30_000;
 function proxyPause({ proxyStatus }: FanfoldError, outage: number): number {
   if (proxyStatus === undefined || ![429, 502, 503, 504].includes(proxyStatus)) return 0;
   if (proxyStatus === 429 && outage >= 15_000) return 3000;
-  return outage >= 2000 ? 300 : 0;
+  return 300;
 }
 
 /** A channel from its hello on. */
@@ -116,7 +116,8 @@ export class Connection implements Listener {
           this.session.post(["warn", `the worker cannot reach a leader, and keeps trying: ${error.message}`]);
           warnAt = now() + 60_000;
         }
-        const extraPause = proxyPause(error, now() - outageStart);
+        // A cluster that returns from an outage renews the lease, which may be short.
+        const extraPause = Math.min(proxyPause(error, now() - outageStart), this.session.heartbeatInterval);
         await nodes.backOff(route.node, error, tries++);
         if (extraPause > 0) await sleep(extraPause);
       }
