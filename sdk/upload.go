@@ -37,7 +37,7 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 		for began := time.Now(); ; {
 			err := c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 				put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
-				return c.router.PastBodyLimit(func() error {
+				return c.router.PastBodyLimit(len(chunk), func() error {
 					req := connect.NewRequest(put)
 					req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
 					_, err := api.PutChunk(ctx, req)

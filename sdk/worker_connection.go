@@ -146,10 +146,23 @@ func (c *connector) failed(ctx context.Context, base string, err error) error {
 		return v.err
 	}
 	if _, fromNode := errors.AsType[*APIError](v.err); !fromNode {
-		v.after += c.client.router.RefusalPause(base, c.session.outage.duration())
+		v.after += c.refusalPause(base)
 	}
 	c.pause.wait(ctx, v)
 	return nil
+}
+
+// refusalPause returns the pause that spares a proxy's rate limit. It is at most one heartbeat
+// interval, because a cluster that returns from an outage renews the lease.
+func (c *connector) refusalPause(base string) time.Duration {
+	s := c.session
+	pause := c.client.router.RefusalPause(base, s.outage.duration())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.beat == 0 { // there is no lease yet
+		return pause
+	}
+	return min(pause, s.beat)
 }
 
 // open sends a hello to base. If the leader welcomes it, its link replaces all others.

@@ -47,3 +47,21 @@ func TestWorker_ReconnectsMoreSlowlyWhileAProxyRefuses(t *testing.T) {
 		})
 	}
 }
+
+// A cluster that returns from an outage renews the lease, which a longer pause could miss.
+func TestWorker_PausesAtMostOneHeartbeatForAProxy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &refusingProxy{status: http.StatusTooManyRequests}
+		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: proxy}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		_, _ = client.Status(t.Context(), "job") // records the proxy's status
+		const beat = 100 * time.Millisecond
+		c := &connector{client: client, session: &session{beat: beat}}
+		if got := c.refusalPause("http://proxy"); got != beat {
+			t.Errorf("the pause is %v, want %v", got, beat)
+		}
+	})
+}

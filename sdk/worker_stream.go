@@ -15,6 +15,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // warnOutage warns that the worker is running but has no leader.
@@ -392,20 +393,10 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		p.hello = m.Hello
 		return nil
 	}
-	if m.SizeVT() > requestMax && len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1 {
-		first := new(apiv1.WorkRequest)
-		if n := (len(m.Logs) + 1) / 2; n > 0 { // logs come before the reports that end their tasks
-			first.Logs, m.Logs = m.Logs[:n], m.Logs[n:]
-		} else if n = (len(m.JournalWrites) + 1) / 2; n > 0 {
-			first.JournalWrites, m.JournalWrites = m.JournalWrites[:n], m.JournalWrites[n:]
-		} else {
-			n = len(m.Reports) / 2
-			first.Reports, m.Reports = m.Reports[:n], m.Reports[n:]
-		}
-		if err := p.Send(first); err != nil {
-			return err
-		}
-		return p.Send(m)
+	size := m.SizeVT()
+	divisible := len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1
+	if size > requestMax && divisible {
+		return p.sendInParts(m)
 	}
 	s := p.session
 	s.mu.Lock()
@@ -419,7 +410,28 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	router := s.worker.client.router
-	return router.PastBodyLimit(func() error { return router.Poll(p.ctx, p.base, false, send) })
+	err := router.PastBodyLimit(size, func() error { return router.Poll(p.ctx, p.base, false, send) })
+	if divisible && errors.Is(err, wire.ErrBodyTooLarge) {
+		return p.sendInParts(m)
+	}
+	return err
+}
+
+// sendInParts sends a message as two. It changes m.
+func (p *polledWork) sendInParts(m *apiv1.WorkRequest) error {
+	first := new(apiv1.WorkRequest)
+	if n := (len(m.Logs) + 1) / 2; n > 0 { // logs come before the reports that end their tasks
+		first.Logs, m.Logs = m.Logs[:n], m.Logs[n:]
+	} else if n = (len(m.JournalWrites) + 1) / 2; n > 0 {
+		first.JournalWrites, m.JournalWrites = m.JournalWrites[:n], m.JournalWrites[n:]
+	} else {
+		n = len(m.Reports) / 2
+		first.Reports, m.Reports = m.Reports[:n], m.Reports[n:]
+	}
+	if err := p.Send(first); err != nil {
+		return err
+	}
+	return p.Send(m)
 }
 
 // CloseRequest ends the poll after a goodbye.

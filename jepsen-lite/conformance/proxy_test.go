@@ -109,6 +109,22 @@ func proxyBodyLimits(w *world) {
 	}
 }
 
+// Results that end together pass a proxy's body limit, which admits only one of them at a time.
+func proxyBodyLimitOfBatch(w *world) {
+	const limit = 20 << 10
+	always := func(string) bool { return true }
+	w.useProxy(proxyFaults{status: http.StatusRequestEntityTooLarge, minBytes: limit, rejects: always})
+	text := `"` + strings.Repeat("x", limit/2) + `"`
+	var jobs []string
+	for range 8 {
+		jobs = append(jobs, w.submit("echo", text))
+	}
+	w.startWorker()
+	for _, job := range jobs {
+		w.wantResult(job, text)
+	}
+}
+
 // pathCounter counts requests or responses by their path.
 type pathCounter struct {
 	mu     sync.Mutex

@@ -153,6 +153,7 @@ var scenarios = []scenario{
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},
 	{"ProxyBodyLimits", proxyBodyLimits, embedding},
+	{"ProxyBodyLimitOfBatch", proxyBodyLimitOfBatch, embedding},
 	{"RemovedNodeWorker", removedNodeWorker, ""},
 	{"RemovedNodeClient", forEachWait(removedNodeClient), client},
 	{"ShutdownKeeps", shutdownKeeps, embedding},

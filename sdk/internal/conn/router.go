@@ -51,10 +51,10 @@ type Router struct {
 	life context.Context // of the client
 	cfg  Config
 
-	proxyHung   atomic.Bool  // a try through a proxy has timed out at least once
-	lastStatus  atomic.Int32 // of the latest request's response; 0 if it had none
-	mixedLimits atomic.Bool  // a request has passed after a proxy had found it too large
-	transport   *transport   // set by NewHTTPClient; nil if the program has its own HTTP client
+	proxyHung  atomic.Bool  // a try through a proxy has timed out at least once
+	lastStatus atomic.Int32 // of the latest request's response; 0 if it had none
+	transport  *transport   // set by NewHTTPClient; nil if the program has its own HTTP client
+	bodyLimit  bodyLimit
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host

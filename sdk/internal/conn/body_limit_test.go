@@ -1,0 +1,44 @@
+package conn
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+func TestPastBodyLimit_SharesFewRepeatsUnlessTheSizeHasPassed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var router Router
+		const always = 100
+		for _, step := range []struct {
+			name                        string
+			size, rejections, wantTries int
+			idle, upload                time.Duration
+		}{
+			{name: "a slow upload", size: 10, rejections: always, wantTries: 1, upload: 2 * time.Second},
+			{name: "the first quick one", size: 10, rejections: always, wantTries: 4},
+			{name: "no repeats left", size: 10, rejections: always, wantTries: 1},
+			{name: "a minute later", size: 10, rejections: 3, wantTries: 4, idle: time.Minute},
+			{name: "larger, after a repeat has passed", size: 20, rejections: always, wantTries: 4},
+			{name: "a size that has passed", size: 10, rejections: 8, wantTries: 9},
+			{name: "a lowered limit", size: 10, rejections: always, wantTries: 12},
+			{name: "the same again", size: 10, rejections: always, wantTries: 4},
+		} {
+			time.Sleep(step.idle)
+			tries := 0
+			err := router.PastBodyLimit(step.size, func() error {
+				time.Sleep(step.upload)
+				tries++
+				if tries <= step.rejections {
+					return wire.ErrBodyTooLarge
+				}
+				return nil
+			})
+			if tries != step.wantTries || (err != nil) != (step.rejections == always) {
+				t.Errorf("%s: %d tries, want %d; error: %v", step.name, tries, step.wantTries, err)
+			}
+		}
+	})
+}
