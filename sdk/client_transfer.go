@@ -41,9 +41,14 @@ func (w *transferWarnings) isDue() bool {
 
 // noteRetriedTransfer warns about a transfer that has been failing since began, if that is long ago.
 func (c *Client) noteRetriedTransfer(transfer string, began time.Time, err error) {
-	if time.Since(began) >= transferWarnAfter && c.transferWarnings.isDue() {
-		c.log.Warn("the "+transfer+" of a large value keeps failing, and is retried", "error", err)
+	if time.Since(began) < transferWarnAfter || !c.transferWarnings.isDue() {
+		return
 	}
+	warning := "the " + transfer + " of a large value keeps failing, and is retried"
+	if transfer == uploadCall.transfer { // too many at once make each other time out
+		warning += "; on a slow link, upload fewer at once (in a worker, lower the concurrency)"
+	}
+	c.log.Warn(warning, "error", err)
 }
 
 // noteAbandonedTransfer warns about a task that the worker gives back, since the cluster counts no

@@ -58,7 +58,12 @@ class _UploadWarning:
             self._due = now + _UPLOAD_WARN_AFTER
         elif now >= self._due:
             self._due = now + _UPLOAD_WARN_EVERY
-            _log.warning("still retrying the upload of the result of job %s: %s", self._job, error)
+            _log.warning(  # too many uploads at once make each other time out
+                "still retrying the upload of the result of job %s: %s; "
+                "on a slow link, lower the worker's concurrency",
+                self._job,
+                error,
+            )
 
 
 class Caller:

@@ -194,7 +194,9 @@ export class Outbox {
       warnAt ??= now() + uploadWarnAfter;
       if (now() < warnAt) return;
       warnAt = now() + uploadWarnEvery;
-      this.post(["warn", `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`]);
+      const warning = `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`;
+      // Too many uploads at once make each other time out.
+      this.post(["warn", `${warning}; on a slow link, lower the worker's concurrency`]);
     };
     try {
       entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry);
