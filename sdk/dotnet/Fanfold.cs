@@ -744,7 +744,7 @@ internal sealed class BodyLimit
     private const int PeriodMs = 60_000;
     private const int WindowMs = 1000; // for shared repeats, from a report's first try
     private const int TriesOfKnownSize = 12;
-    private const int PauseMs = 200; // before a report gives up, it waits whether another one of its size passes
+    private const int PauseMs = 200; // before a report gives up, it waits to see whether others pass
     private readonly Lock guard = new();
     private int largestPassed, repeatsLeft;
     private long refillAt = long.MinValue;
@@ -785,7 +785,7 @@ internal sealed class BodyLimit
         if (HasPassed(bytes)) return quick || job.Stopped == StopReason.None;
         if (quick && TakeRepeat()) return true;
         await Task.Delay(PauseMs);
-        return HasPassed(bytes);
+        return HasPassed(bytes) || (quick && TakeRepeat());
     }
 
     private bool HasPassed(int bytes) => bytes <= Volatile.Read(ref largestPassed);

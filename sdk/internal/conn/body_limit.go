@@ -15,7 +15,7 @@ const (
 	sharedRepeats, sharedRepeatsPeriod = 3, time.Minute
 	sharedRepeatsWindow                = time.Second // from a request's first try
 	triesOfKnownSize                   = 12
-	// Before a request gives up, it waits whether another one of its size passes.
+	// Before a request gives up, it waits to see whether others pass.
 	bodyLimitPause = 200 * time.Millisecond
 )
 
@@ -57,11 +57,15 @@ func (b *bodyLimit) awaitRepeat(size, tries int, began time.Time) bool {
 		b.forget()
 		return false
 	}
-	if b.hasPassed(size) || (time.Since(began) < sharedRepeatsWindow && b.takeRepeat()) {
+	if b.mayRepeat(size, began) {
 		return true
 	}
 	time.Sleep(bodyLimitPause)
-	return b.hasPassed(size)
+	return b.mayRepeat(size, began)
+}
+
+func (b *bodyLimit) mayRepeat(size int, began time.Time) bool {
+	return b.hasPassed(size) || (time.Since(began) < sharedRepeatsWindow && b.takeRepeat())
 }
 
 // forget assumes that the limit has been lowered.

@@ -77,7 +77,7 @@ class BodyLimit:
     _SHARED_REPEATS, _PERIOD = 3, 60.0
     _WINDOW = 1.0  # for shared repeats, from a request's first try
     _TRIES_OF_KNOWN_SIZE = 12
-    _PAUSE = 0.2  # before a request gives up, it waits whether another one of its size passes
+    _PAUSE = 0.2  # before a request gives up, it waits to see whether others pass
 
     def __init__(self) -> None:
         # There is no lock, which a fork could inherit while it is held. A race costs one repeat.
@@ -111,12 +111,15 @@ class BodyLimit:
         if tries >= self._TRIES_OF_KNOWN_SIZE:
             self._largest_passed = 0  # the limit has been lowered
             return False
-        if size <= self._largest_passed:
-            return True
-        if time.monotonic() - began < self._WINDOW and self._take_repeat():
+        if self._may_repeat(size, began):
             return True
         time.sleep(self._PAUSE)
-        return size <= self._largest_passed
+        return self._may_repeat(size, began)
+
+    def _may_repeat(self, size: int, began: float) -> bool:
+        if size <= self._largest_passed:
+            return True
+        return time.monotonic() - began < self._WINDOW and self._take_repeat()
 
     def _take_repeat(self) -> bool:
         now = time.monotonic()

@@ -10,7 +10,7 @@ module Fanfold
     PERIOD = 60
     WINDOW = 1 # for shared repeats, from a report's first try
     TRIES_OF_KNOWN_SIZE = 12
-    PAUSE = 0.2 # before a report gives up, it waits whether another one of its size passes
+    PAUSE = 0.2 # before a report gives up, it waits to see whether others pass
 
     def initialize
       @lock = Mutex.new
@@ -44,7 +44,7 @@ module Fanfold
       return true if quick && take_repeat
 
       sleep PAUSE
-      passed?(bytes)
+      passed?(bytes) || (quick && take_repeat)
     end
 
     def passed?(bytes) = @lock.synchronize { bytes <= @largest_passed }

@@ -9,7 +9,7 @@ const sharedRepeats = 3;
 const period = 60_000;
 const repeatWindow = 1000; // for shared repeats, from a request's first try
 const triesOfKnownSize = 12;
-const lastPause = 200; // before a request gives up, it waits whether another one of its size passes
+const lastPause = 200; // before a request gives up, it waits to see whether others pass
 
 export function isOverBodyLimit(error: unknown): boolean {
   return error instanceof FanfoldError && error.proxyStatus === 413;
@@ -41,10 +41,13 @@ export class BodyLimit {
       this.#largestPassed = 0; // the limit has been lowered
       return false;
     }
-    if (size <= this.#largestPassed) return true;
-    if (now() - began < repeatWindow && this.#takeRepeat()) return true;
+    if (this.#mayRepeat(size, began)) return true;
     await sleep(lastPause);
-    return size <= this.#largestPassed;
+    return this.#mayRepeat(size, began);
+  }
+
+  #mayRepeat(size: number, began: number): boolean {
+    return size <= this.#largestPassed || (now() - began < repeatWindow && this.#takeRepeat());
   }
 
   #takeRepeat(): boolean {
