@@ -48,8 +48,9 @@ func TestWorker_ReconnectsMoreSlowlyWhileAProxyRefuses(t *testing.T) {
 	}
 }
 
-// A cluster that returns from an outage renews the lease, which a longer pause could miss.
-func TestWorker_PausesAtMostOneHeartbeatForAProxy(t *testing.T) {
+// Single errors add no pause. A cluster that returns from an outage renews the lease, which a pause
+// of more than a heartbeat could miss.
+func TestWorker_LimitsThePauseForAProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proxy := &refusingProxy{status: http.StatusTooManyRequests}
 		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: proxy}})
@@ -60,8 +61,12 @@ func TestWorker_PausesAtMostOneHeartbeatForAProxy(t *testing.T) {
 		_, _ = client.Status(t.Context(), "job") // records the proxy's status
 		const beat = 100 * time.Millisecond
 		c := &connector{client: client, session: &session{beat: beat}}
-		if got := c.refusalPause("http://proxy"); got != beat {
-			t.Errorf("the pause is %v, want %v", got, beat)
+		c.session.outage.begins(func(error) {})
+		for _, want := range []time.Duration{0, beat} {
+			if got := c.refusalPause("http://proxy"); got != want {
+				t.Errorf("the pause is %v, want %v", got, want)
+			}
+			time.Sleep(time.Second)
 		}
 	})
 }

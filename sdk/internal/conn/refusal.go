@@ -8,7 +8,9 @@ import (
 // A proxy's rate limit may count the requests that it denies. Workers that reconnect at their usual
 // pace would then keep it exceeded long after an outage.
 const (
-	refusedPause = 300 * time.Millisecond // short, because a proxied worker has 10 s to reconnect
+	// The errors of one bad backend add no pause. It is short, because a proxied worker has just
+	// 10 s to reconnect.
+	refusedAfter, refusedPause = 500 * time.Millisecond, 300 * time.Millisecond
 	// If the cluster is running, a default lease has ended by then.
 	throttledAfter, throttledPause = 15 * time.Second, 3 * time.Second
 )
@@ -27,7 +29,7 @@ func (r *Router) noteResponse(res *http.Response) {
 // RefusalPause returns the pause that a worker adds when a try at base has failed without an error
 // from a node, and its outage has lasted this long. It is 0 unless a proxy has refused the try.
 func (r *Router) RefusalPause(base string, outage time.Duration) time.Duration {
-	if p, known := r.pathTo(hostOf(base)); known && !p.proxied {
+	if p, known := r.pathTo(hostOf(base)); (known && !p.proxied) || outage < refusedAfter {
 		return 0
 	}
 	switch r.lastStatus.Load() {

@@ -23,6 +23,7 @@ _UNANSWERED_MAX = 3  # hellos that are kept open
 # A proxy's rate limit may count the requests that it denies, so quick retries can keep it exceeded
 # forever. The added pause is short as long as the worker can still save its lease.
 _OUTAGE_STATUSES = (429, 502, 503, 504)
+_OUTAGE_AFTER = 0.5  # so that the errors of one bad backend add no pause
 _OUTAGE_PAUSE = 0.3
 _LOCKOUT_AFTER = 15.0  # if the cluster is running, a default lease has ended by then
 _LOCKOUT_PAUSE = 3.0
@@ -125,6 +126,8 @@ class Connection(threading.Thread):
         if proxy_status not in _OUTAGE_STATUSES or self._alone_since is None:
             return 0.0
         lasted = time.monotonic() - self._alone_since
+        if lasted < _OUTAGE_AFTER:
+            return 0.0
         locked_out = proxy_status == 429 and lasted >= _LOCKOUT_AFTER
         # A cluster that returns from an outage renews the lease, which may be short.
         return min(_LOCKOUT_PAUSE if locked_out else _OUTAGE_PAUSE, self._session.heartbeat)

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import timers from "node:timers/promises";
 import { ErrorInfo, PollWorkRequest, SendWorkRequest, WorkResponse } from "../dist/wire/messages.js";
 import { Nodes } from "../dist/wire/nodes.js";
+import { PollChannel } from "../dist/worker/channel.js";
 import { Connection } from "../dist/worker/connection.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { gate } from "./cluster.mjs";
@@ -80,7 +81,7 @@ const outages = [
 for (const { name, response, heartbeat, pauses } of outages) {
   test(`${name} adds ${pauses.join(", ") || "no"} ms to the pauses in an outage`, async (t) => {
     const clock = mockClock(t);
-    const times = [0, 14_500, 15_000];
+    const times = [0, 400, 500, 14_500, 15_000];
     const done = gate();
     const nodes = await serve(t, () => {
       if (times.length === 0) return done.open();
@@ -167,6 +168,20 @@ test("reports are repeated after a 413 without a reconnect", async (t) => {
 test("reports that are too large together are sent apart", async (t) => {
   const { hellos, warnings } = await deliver(t, 0, ["A", "B", "C"].map((fence) => ({ ...report, fence })));
   assert.deepEqual({ hellos, warnings }, { hellos: 1, warnings: [] });
+});
+
+test("logs that are too large together are sent apart, in order and before their report", async (t) => {
+  mockClock(t);
+  const received = [];
+  const nodes = await serve(t, (_method, body) => {
+    const { logs, reports } = SendWorkRequest.decode(body).work;
+    if (logs.length + reports.length > 1) return [413];
+    received.push(...[...logs, ...reports].map(({ fence }) => fence));
+    return [200];
+  });
+  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
+  await channel.send({ logs: ["A", "B", "C"].map((fence) => ({ fence, task: "T" })), reports: [report] });
+  assert.deepEqual(received, ["A", "B", "C", report.fence]);
 });
 
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {

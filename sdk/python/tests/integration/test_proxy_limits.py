@@ -100,12 +100,13 @@ def reject_large(_method, body):
 @pytest.mark.parametrize(
     ("status", "body", "lasted", "heartbeat", "pauses"),
     [
-        (429, b"", 14.9, 5.0, [0.3, 0.3, 0.3]),
-        (429, b"", 15.0, 5.0, [0.3, 3.0, 3.0]),
-        (429, b"", 15.0, 1.0, [0.3, 1.0, 1.0]),
-        (502, b"", 2.0, 5.0, [0.3, 0.3, 0.3]),
-        (503, b"", 15.0, 5.0, [0.3, 0.3, 0.3]),
-        (504, b"", 15.0, 5.0, [0.3, 0.3, 0.3]),
+        (429, b"", 14.9, 5.0, [0.0, 0.3, 0.3]),
+        (429, b"", 15.0, 5.0, [0.0, 3.0, 3.0]),
+        (429, b"", 15.0, 1.0, [0.0, 1.0, 1.0]),
+        (502, b"", 0.4, 5.0, [0.0, 0.0, 0.0]),
+        (502, b"", 0.5, 5.0, [0.0, 0.3, 0.3]),
+        (503, b"", 15.0, 5.0, [0.0, 0.3, 0.3]),
+        (504, b"", 15.0, 5.0, [0.0, 0.3, 0.3]),
         pytest.param(503, b'{"code": "unavailable"}', 15.0, 5.0, [0.0] * 3, id="from a node"),
     ],
 )
@@ -127,7 +128,8 @@ def test_reconnection_slows_down_in_an_outage(
     assert clock.pauses == pauses
 
 
-def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually):
+def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually, monkeypatch):
+    monkeypatch.setattr(_connection, "_OUTAGE_AFTER", 0.0)
     assert proxy.submit(1).result(30) == "x"
     proxy.rule = lambda *_: 502
     eventually(lambda: proxy.rejected["PollWork"] >= 5)

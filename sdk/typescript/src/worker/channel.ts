@@ -89,7 +89,7 @@ export class PollChannel implements Channel {
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (reports.length < 2 || !isOverBodyLimit(error)) throw error;
+      if (reports.length + (work.logs?.length ?? 0) < 2 || !isOverBodyLimit(error)) throw error;
       return this.#sendInParts(work);
     }
     session.receive(response);
@@ -98,9 +98,10 @@ export class PollChannel implements Channel {
 
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
   async #sendInParts({ logs = [], progress = [], reports = [], ...rest }: WorkRequest): Promise<void> {
-    const half = Math.floor(reports.length / 2);
-    await this.send({ logs, progress, reports: reports.slice(0, half) });
-    await this.send({ ...rest, reports: reports.slice(half) });
+    const logHalf = Math.ceil(logs.length / 2);
+    const half = logHalf > 0 ? 0 : Math.floor(reports.length / 2);
+    await this.send({ logs: logs.slice(0, logHalf), progress, reports: reports.slice(0, half) });
+    await this.send({ ...rest, logs: logs.slice(logHalf), reports: reports.slice(half) });
   }
 
   async #call(method: string, body: Buffer): Promise<WorkResponse> {

@@ -30,7 +30,7 @@ const bodyLimitWarnEvery = 30_000;
 function proxyPause({ proxyStatus }: FanfoldError, outage: number): number {
   if (proxyStatus === undefined || ![429, 502, 503, 504].includes(proxyStatus)) return 0;
   if (proxyStatus === 429 && outage >= 15_000) return 3000;
-  return 300;
+  return outage >= 500 ? 300 : 0; // the errors of one bad backend add no pause
 }
 
 /** A channel from its hello on. */
