@@ -737,16 +737,21 @@ internal readonly record struct Posted(bool Accepted, int Bytes, Exception? Erro
 // Decides whether a report is too large for every route to the cluster. One response 413 does not
 // show that, because a proxy's backends can have different limits. But most proxies have one limit.
 // Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
-// So all reports share a few repeats, unless their size has passed before.
+// So all reports share a few repeats. If their size has passed before, the repeats are called checks,
+// and continue until so many fail that the limit must have been lowered.
 internal sealed class BodyLimit
 {
     private const int SharedRepeats = 3;
     private const int PeriodMs = 60_000;
     private const int WindowMs = 1000; // for shared repeats, from a report's first try
-    private const int TriesOfKnownSize = 12;
+    private const int SharedChecks = 11;
+    private const int CheckWaitMs = 5000; // for the checks of other reports, which an outage can hold up
+    private const int CheckWaitStepMs = 10;
+    private const int MaxTries = 24;
     private const int PauseMs = 200; // before a report gives up, it waits to see whether others pass
     private readonly Lock guard = new();
-    private int largestPassed, repeatsLeft;
+    private readonly List<int> failedChecks = []; // sizes; they start over when a report as large as one passes
+    private int largestPassed, repeatsLeft, checksRunning;
     private long refillAt = long.MinValue;
 
     internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
@@ -756,11 +761,47 @@ internal sealed class BodyLimit
     internal async Task<Exception?> UploadAsync(JobContext job, Func<Task<Posted>> upload)
     {
         var began = Environment.TickCount64;
+        var isCheck = false;
         for (var tries = 1; ; tries++)
         {
             var (_, bytes, error) = await upload();
             if (error is null) Passed(bytes, tries);
-            if (!IsExceeded(error) || !await AwaitRepeatAsync(job, bytes, tries, began)) return error;
+            if (isCheck) EndCheck(bytes, error);
+            var lowered = isCheck && !HasPassed(bytes);
+            if (!IsExceeded(error) || lowered || !await AwaitRepeatAsync(job, bytes, tries, began)) return error;
+            isCheck = HasPassed(bytes);
+            if (isCheck && !await AwaitCheckAsync(bytes)) return error;
+        }
+    }
+
+    // Begins a check, unless those of other reports show first that the limit was lowered.
+    private async Task<bool> AwaitCheckAsync(int bytes)
+    {
+        var deadline = Environment.TickCount64 + CheckWaitMs;
+        while (HasPassed(bytes))
+        {
+            lock (guard)
+            {
+                if (checksRunning + failedChecks.Count < SharedChecks || Environment.TickCount64 > deadline)
+                {
+                    checksRunning++;
+                    return true;
+                }
+            }
+            await Task.Delay(CheckWaitStepMs);
+        }
+        return false;
+    }
+
+    private void EndCheck(int bytes, Exception? error)
+    {
+        lock (guard)
+        {
+            checksRunning--;
+            if (IsExceeded(error)) failedChecks.Add(bytes);
+            if (failedChecks.Count < SharedChecks) return;
+            largestPassed = 0;
+            failedChecks.Clear();
         }
     }
 
@@ -769,6 +810,7 @@ internal sealed class BodyLimit
         lock (guard)
         {
             largestPassed = Math.Max(largestPassed, bytes);
+            if (failedChecks.Exists(failed => failed <= bytes)) failedChecks.Clear();
             if (tries > 1) repeatsLeft = SharedRepeats; // the limits do differ
         }
     }
@@ -776,7 +818,7 @@ internal sealed class BodyLimit
     // Returns whether a report that was rejected this often gets another try.
     private async Task<bool> AwaitRepeatAsync(JobContext job, int bytes, int tries, long began)
     {
-        if (tries >= TriesOfKnownSize)
+        if (tries >= MaxTries)
         {
             lock (guard) largestPassed = 0; // the limit has been lowered
             return false;

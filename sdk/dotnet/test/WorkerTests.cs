@@ -120,6 +120,21 @@ internal static class WorkerTests
         }
     }
 
+    // A proxy may block a client that causes many errors, and the client's other jobs then run again.
+    public static async Task ReportsFindALoweredBodyLimitTogether(App app)
+    {
+        var (limit, rejections) = (int.MaxValue, 0);
+        int? Reject(string report) => report.Length > limit && Interlocked.Increment(ref rejections) > 0 ? 413 : null;
+        await using var proxy = await StartProxy(app, Reject);
+        var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9900));
+        limit = 9000;
+        var ids = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => app.Jobs.EnqueueAsync(type, 9000)));
+        foreach (var id in ids) await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(id));
+        Check.Equal(true, rejections <= 10 + 11 + 3, $"whether {rejections} rejections are few");
+    }
+
     public static async Task ARetryOvertakesReportsThatNeverPass(App _)
     {
         var pace = new RetryPace();

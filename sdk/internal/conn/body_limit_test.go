@@ -1,6 +1,8 @@
 package conn
 
 import (
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,4 +43,51 @@ func TestPastBodyLimit_SharesFewRepeatsUnlessTheSizeHasPassed(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A proxy may block a client that causes many errors, and the client's other jobs then run again.
+func TestPastBodyLimit_RequestsFindALoweredLimitTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var router Router
+		if err := router.PastBodyLimit(10, func() error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		const requests = 30
+		var rejections atomic.Int32
+		reject := func() error {
+			time.Sleep(time.Millisecond)
+			rejections.Add(1)
+			return wire.ErrBodyTooLarge
+		}
+		var all sync.WaitGroup
+		for range requests {
+			all.Go(func() {
+				if router.PastBodyLimit(10, reject) == nil {
+					t.Error("a rejected request has no error")
+				}
+			})
+		}
+		all.Wait()
+		if got, want := rejections.Load(), int32(requests+11); got != want {
+			t.Errorf("%d rejections, want %d", got, want)
+		}
+	})
+}
+
+func TestPastBodyLimit_KeepsTryingWhileRequestsOfItsSizePass(t *testing.T) {
+	var router Router
+	tries := 0
+	err := router.PastBodyLimit(10, func() error {
+		tries++
+		if tries == 20 {
+			return nil
+		}
+		if err := router.PastBodyLimit(10, func() error { return nil }); err != nil {
+			t.Error(err)
+		}
+		return wire.ErrBodyTooLarge
+	})
+	if err != nil {
+		t.Errorf("after %d tries: %v", tries, err)
+	}
 }

@@ -71,30 +71,40 @@ class BodyLimit:
 
     One response 413 does not show that, because a proxy's backends can have different limits. But
     most proxies have one limit. Repeats then only occupy the link, and a proxy may block a client
-    that causes many errors. So all requests share a few repeats, unless their size has passed before.
+    that causes many errors. So all requests share a few repeats. If their size has passed before, the
+    repeats are called checks, and continue until so many fail that the limit must have been lowered.
     """
 
     _SHARED_REPEATS, _PERIOD = 3, 60.0
     _WINDOW = 1.0  # for shared repeats, from a request's first try
-    _TRIES_OF_KNOWN_SIZE = 12
+    _SHARED_CHECKS = 11
+    _CHECK_WAIT, _CHECK_WAIT_STEP = 5.0, 0.01  # for the checks of other requests, which an outage can hold up
+    _MAX_TRIES = 24
     _PAUSE = 0.2  # before a request gives up, it waits to see whether others pass
 
     def __init__(self) -> None:
         # There is no lock, which a fork could inherit while it is held. A race costs one repeat.
         self._largest_passed = self._repeats_left = 0
         self._refill_at = float("-inf")
+        self._running_checks: list[int] = []  # sizes
+        self._failed_checks: list[int] = []  # they start over when a request as large as one of them passes
 
     def confirm(self, size: int, request: Callable[[], T]) -> T:
         """Makes a request, and repeats it while a proxy may be wrong to find it too large."""
         began = time.monotonic()
         rejections: list[Refused] = []
+        is_check = False
         while True:
             try:
-                response = request()
+                response = self._check(size, request) if is_check else request()
                 break
             except Refused as e:
                 rejections.append(e)
-                if e.error._proxy_status != 413 or not self._await_repeat(size, len(rejections), began):
+                lowered = is_check and size > self._largest_passed
+                if e.error._proxy_status != 413 or lowered or not self._await_repeat(size, len(rejections), began):
+                    raise
+                is_check = size <= self._largest_passed
+                if is_check and not self._await_check(size):
                     raise
             except Lost:
                 # On a slow link, a repeat times out behind the rejected body, and so would a retry.
@@ -102,13 +112,38 @@ class BodyLimit:
                     raise rejections[-1] from None
                 raise
         self._largest_passed = max(self._largest_passed, size)
+        if size >= min(self._failed_checks, default=0):
+            self._failed_checks = []
         if rejections:  # the limits do differ
             self._repeats_left = self._SHARED_REPEATS
         return response
 
+    def _await_check(self, size: int) -> bool:
+        """Waits for room for a check. Returns False if those of others show that the limit was lowered."""
+        deadline = time.monotonic() + self._CHECK_WAIT
+        while size <= self._largest_passed:
+            has_room = len(self._running_checks) + len(self._failed_checks) < self._SHARED_CHECKS
+            if has_room or time.monotonic() > deadline:
+                return True
+            time.sleep(self._CHECK_WAIT_STEP)
+        return False
+
+    def _check(self, size: int, request: Callable[[], T]) -> T:
+        self._running_checks.append(size)
+        try:
+            return request()
+        except Refused as e:
+            if e.error._proxy_status == 413:
+                self._failed_checks.append(size)
+            if len(self._failed_checks) >= self._SHARED_CHECKS:
+                self._largest_passed, self._failed_checks = 0, []
+            raise
+        finally:
+            self._running_checks.remove(size)
+
     def _await_repeat(self, size: int, tries: int, began: float) -> bool:
         """Returns whether a request that was rejected this often gets another try."""
-        if tries >= self._TRIES_OF_KNOWN_SIZE:
+        if tries >= self._MAX_TRIES:
             self._largest_passed = 0  # the limit has been lowered
             return False
         if self._may_repeat(size, began):

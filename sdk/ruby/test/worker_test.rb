@@ -162,6 +162,22 @@ class WorkerTest < FanfoldTest
     end
   end
 
+  # A proxy may block a client that causes many errors, and the client's other jobs then run again.
+  def test_reports_find_a_lowered_body_limit_together
+    limit = Fanfold.const_get(:BodyLimit).new
+    limit.passed(10)
+    attempt = Struct.new(:stopped).new
+    rejections = Queue.new
+    reject = lambda do
+      sleep 0.005
+      rejections << 413
+      Fanfold::Error.new("HTTP", "too large", status: 413)
+    end
+    errors = Array.new(30) { Thread.new { limit.upload(attempt, 10, nil, &reject) } }.map(&:value)
+    assert_equal [413] * 30, errors.map(&:status)
+    assert_operator rejections.size, :<=, 30 + 11 + 3
+  end
+
   def test_a_report_that_always_gets_a_500_delays_no_other
     use_own_namespace
     tries = 0

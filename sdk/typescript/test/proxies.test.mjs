@@ -119,6 +119,20 @@ test("uploads share three repeats a minute, unless their size has passed before"
   assert.deepEqual([await rejectedTries(), await rejectedTries()], [12, 4]);
 });
 
+test("uploads find a lowered limit together", async (t) => {
+  let status = 200;
+  let rejections = 0;
+  const nodes = await serve(t, () => {
+    if (status === 413) rejections++;
+    return [status];
+  });
+  await upload(nodes);
+  status = 413;
+  const reports = await Promise.all(Array.from({ length: 30 }, () => upload(nodes)));
+  assert.ok(reports.every(({ failure }) => failure.permanent));
+  assert.ok(rejections <= 30 + 11 + 3, `${rejections} rejections`); // a proxy may block a client for more
+});
+
 for (const { latency, want } of [{ latency: 0, want: 4 }, { latency: 2000, want: 1 }]) {
   test(`a result fails permanently after ${want} responses 413 that take ${latency} ms each`, async (t) => {
     const clock = mockClock(t);
@@ -182,6 +196,14 @@ test("logs that are too large together are sent apart, in order and before their
   const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
   await channel.send({ logs: ["A", "B", "C"].map((fence) => ({ fence, task: "T" })), reports: [report] });
   assert.deepEqual(received, ["A", "B", "C", report.fence]);
+});
+
+test("a single log is repeated after a 413", async (t) => {
+  const statuses = [413, 200];
+  const nodes = await serve(t, () => [statuses.shift()]);
+  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
+  await channel.send({ logs: [{ fence: "A", task: "T" }] });
+  assert.deepEqual(statuses, []);
 });
 
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {

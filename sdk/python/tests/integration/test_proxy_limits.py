@@ -6,6 +6,7 @@ import http.client
 import http.server
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
@@ -174,6 +175,22 @@ def test_requests_share_few_repeats_unless_their_size_has_passed(monkeypatch):
     assert tries(20) == 4
     assert tries(10, rejections=8) == 9
     assert [tries(10), tries(10)] == [12, 4]  # the limit has been lowered
+
+
+def test_requests_find_a_lowered_limit_together():
+    limit = _wire.BodyLimit()
+    limit.confirm(10, lambda: None)
+    rejections = []
+
+    def reject():
+        time.sleep(0.005)
+        rejections.append(413)
+        raise _wire.refused(413, "", b"")
+
+    with ThreadPoolExecutor(30) as pool:
+        uploads = [pool.submit(limit.confirm, 10, reject) for _ in range(30)]
+    assert all(isinstance(upload.exception(), _wire.Refused) for upload in uploads)
+    assert len(rejections) < 2 * 30  # a proxy may block a client that causes many more errors
 
 
 def test_a_repeat_that_times_out_leaves_the_413_standing():
