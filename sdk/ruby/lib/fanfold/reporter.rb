@@ -123,7 +123,15 @@ module Fanfold
 
         warn_of(attempt, error)
         # Tries come in threes, because the first after a poll may always meet the same bad backend.
-        sleep [round / 2.0, 4].min if error.transient? || (round % 3).zero?
+        rest(attempt, [round / 2.0, 4].min) if error.transient? || (round % 3).zero?
+      end
+    end
+
+    # A shutdown cuts the pause short, because it waits only briefly for the last reports.
+    def rest(attempt, seconds)
+      (seconds / PAUSE).round.times do
+        sleep PAUSE
+        break if attempt.stopped == :shutdown
       end
     end
 

@@ -46,11 +46,11 @@ module Fanfold
     end
 
     # Sends a heartbeat with :drain, :stopped or :close. Returns whether it was answered.
-    def tell(flag)
+    def tell(flag, retry_for: 2)
       return false unless id
 
       body = JSON.generate({ session: id, namespace: @hello[:namespace], flag => true })
-      @connection.retrying(2) { @connection.request("/v1/worker/heartbeat", body) }
+      @connection.retrying(retry_for) { @connection.request("/v1/worker/heartbeat", body) }
       true
     rescue Error
       false # the session then expires

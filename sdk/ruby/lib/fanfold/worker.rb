@@ -155,11 +155,14 @@ module Fanfold
 
     # Tells each session of a quiet worker to bring no more jobs.
     def drain
-      drained = nil
+      drained = failing_since = nil
       loop do
-        sleep 0.05
+        sleep(failing_since ? @session.pace(Fanfold.now - failing_since) : 0.05)
         session = @session.id
-        drained = session if @quiet && session != drained && @session.tell(:drain)
+        next if !@quiet || session == drained
+
+        drained = session if @session.tell(:drain, retry_for: 0)
+        failing_since = session == drained ? nil : failing_since || Fanfold.now
       end
     end
 
