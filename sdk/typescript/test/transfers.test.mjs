@@ -34,7 +34,7 @@ for (const [outage, warnedAt] of [[10, []], [100, [16, 76]]]) {
       const outbox = new Outbox(nodes, ([, text]) => warnings.push(text), resolve);
       outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(300_000));
     });
-    const advice = "on a slow link, lower the worker's concurrency";
+    const advice = "on a slow link, lower the worker's concurrency, and set prefetch to 0";
     const expected = (n) => `still retrying the upload of the result of job J: UNAVAILABLE: rejection ${n}; ${advice}`;
     assert.deepEqual(warnings, warnedAt.map(expected));
     assert.deepEqual(chunks, [0, ...Array(outage + 1).fill(1)]);

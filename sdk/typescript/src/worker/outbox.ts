@@ -195,8 +195,8 @@ export class Outbox {
       if (now() < warnAt) return;
       warnAt = now() + uploadWarnEvery;
       const warning = `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`;
-      // Too many uploads at once make each other time out.
-      this.post(["warn", `${warning}; on a slow link, lower the worker's concurrency`]);
+      // Too many uploads at once make each other time out. Prefetched tasks upload outside the slots.
+      this.post(["warn", `${warning}; on a slow link, lower the worker's concurrency, and set prefetch to 0`]);
     };
     try {
       entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry);
