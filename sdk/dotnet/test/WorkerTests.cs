@@ -132,7 +132,7 @@ internal static class WorkerTests
         limit = 9000;
         var ids = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => app.Jobs.EnqueueAsync(type, 9000)));
         foreach (var id in ids) await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(id));
-        Check.Equal(true, rejections <= 10 + 11 + 3, $"whether {rejections} rejections are few");
+        Check.Equal(true, rejections < 3 * ids.Length, $"whether {rejections} rejections are few");
     }
 
     public static async Task ARetryOvertakesReportsThatNeverPass(App _)

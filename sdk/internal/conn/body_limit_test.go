@@ -54,13 +54,14 @@ func TestPastBodyLimit_RequestsFindALoweredLimitTogether(t *testing.T) {
 		}
 		const requests = 30
 		var rejections atomic.Int32
-		reject := func() error {
-			time.Sleep(time.Millisecond)
-			rejections.Add(1)
-			return wire.ErrBodyTooLarge
-		}
 		var all sync.WaitGroup
-		for range requests {
+		for i := range requests {
+			reject := func() error {
+				// No two responses arrive at once, so the count is the same in each run.
+				time.Sleep(time.Millisecond + time.Duration(i))
+				rejections.Add(1)
+				return wire.ErrBodyTooLarge
+			}
 			all.Go(func() {
 				if router.PastBodyLimit(10, reject) == nil {
 					t.Error("a rejected request has no error")

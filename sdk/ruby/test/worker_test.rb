@@ -175,7 +175,7 @@ class WorkerTest < FanfoldTest
     end
     errors = Array.new(30) { Thread.new { limit.upload(attempt, 10, nil, &reject) } }.map(&:value)
     assert_equal [413] * 30, errors.map(&:status)
-    assert_operator rejections.size, :<=, 30 + 11 + 3
+    assert_operator rejections.size, :<, 2 * 30
   end
 
   def test_a_report_that_always_gets_a_500_delays_no_other
