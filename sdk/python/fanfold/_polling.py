@@ -47,7 +47,7 @@ class Polling:
             return
         call = functools.partial(self._call, "SendWork", request, waits=False)
         try:
-            response = self._nodes.body_limit.confirm(size, call) if reports or logs else call()
+            response = self._nodes.body_limit.confirm(size, call) if reports else call()
         except Refused as e:
             if not divisible or e.error._proxy_status != 413:
                 raise

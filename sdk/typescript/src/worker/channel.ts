@@ -84,12 +84,12 @@ export class PollChannel implements Channel {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const call = (): Promise<WorkResponse> => this.#call("SendWork", request);
-    const parts = (work.reports?.length ?? 0) + (work.logs?.length ?? 0);
+    const reports = work.reports ?? [];
     let response: WorkResponse;
     try {
-      response = await (parts > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
+      response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (parts < 2 || !isOverBodyLimit(error)) throw error;
+      if (reports.length + (work.logs?.length ?? 0) < 2 || !isOverBodyLimit(error)) throw error;
       return this.#sendInParts(work);
     }
     session.receive(response);
