@@ -737,8 +737,11 @@ internal readonly record struct Posted(bool Accepted, int Bytes, Exception? Erro
 // Decides whether a report is too large for every route to the cluster. One response 413 does not
 // show that, because a proxy's backends can have different limits. But most proxies have one limit.
 // Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
-// So all reports share a few repeats. If their size has passed before, the repeats are called checks,
-// and continue until so many fail that the limit must have been lowered.
+// So all reports share a few repeats.
+//
+// A report that passes after one of at most its size was rejected shows that the limits do differ. Up to
+// its size, repeats are then called checks, and continue until so many fail that the limit must have been
+// lowered.
 internal sealed class BodyLimit
 {
     private const int SharedRepeats = 3;
@@ -751,7 +754,10 @@ internal sealed class BodyLimit
     private const int PauseMs = 200; // before a report gives up, it waits to see whether others pass
     private readonly Lock guard = new();
     private readonly List<int> failedChecks = []; // sizes; they start over when a report as large as one passes
-    private int largestPassed, repeatsLeft, checksRunning;
+    private readonly HashSet<Task> uploads = []; // under way
+    private int smallestRejected = int.MaxValue;
+    private int largestPassed; // of the reports that show that the limits differ
+    private int repeatsLeft, checksRunning;
     private long refillAt = long.MinValue;
 
     internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
@@ -764,7 +770,10 @@ internal sealed class BodyLimit
         var isCheck = false;
         for (var tries = 1; ; tries++)
         {
-            var (_, bytes, error) = await upload();
+            var pending = upload();
+            lock (guard) uploads.Add(pending);
+            var (_, bytes, error) = await pending;
+            lock (guard) uploads.Remove(pending);
             if (error is null) Passed(bytes, tries);
             if (isCheck) EndCheck(bytes, error);
             var lowered = isCheck && !HasPassed(bytes);
@@ -809,7 +818,7 @@ internal sealed class BodyLimit
     {
         lock (guard)
         {
-            largestPassed = Math.Max(largestPassed, bytes);
+            if (bytes >= smallestRejected) largestPassed = Math.Max(largestPassed, bytes);
             if (failedChecks.Exists(failed => failed <= bytes)) failedChecks.Clear();
             if (tries > 1) repeatsLeft = SharedRepeats; // the limits do differ
         }
@@ -818,6 +827,7 @@ internal sealed class BodyLimit
     // Returns whether a report that was rejected this often gets another try.
     private async Task<bool> AwaitRepeatAsync(JobContext job, int bytes, int tries, long began)
     {
+        lock (guard) smallestRejected = Math.Min(smallestRejected, bytes);
         if (tries >= MaxTries)
         {
             lock (guard) largestPassed = 0; // the limit has been lowered
@@ -826,6 +836,10 @@ internal sealed class BodyLimit
         var quick = Environment.TickCount64 - began < WindowMs;
         if (HasPassed(bytes)) return quick || job.Stopped == StopReason.None;
         if (quick && TakeRepeat()) return true;
+        // A rejection comes at once, but a large report that passes takes longer than the pause.
+        Task others;
+        lock (guard) others = Task.WhenAll(uploads);
+        if (job.Stopped == StopReason.None) await Task.WhenAny(others, Task.Delay(CheckWaitMs));
         await Task.Delay(PauseMs);
         return HasPassed(bytes) || (quick && TakeRepeat());
     }

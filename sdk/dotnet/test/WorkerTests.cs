@@ -110,7 +110,7 @@ internal static class WorkerTests
     public static async Task AResultPassesBackendsWithDifferentBodyLimits(App app)
     {
         var uploads = 0;
-        await using var proxy = await StartProxy(app, report => report.Length > 9000 && uploads++ % 9 > 0 ? 413 : null);
+        await using var proxy = await StartProxy(app, report => report.Length > 9000 && uploads++ % 9 != 1 ? 413 : null);
         var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
         await app.StartAsync();
         foreach (var length in (int[])[9200, 9100, 9000])
@@ -123,16 +123,15 @@ internal static class WorkerTests
     // A proxy may block a client that causes many errors, and the client's other jobs then run again.
     public static async Task ReportsFindALoweredBodyLimitTogether(App app)
     {
-        var (limit, rejections) = (int.MaxValue, 0);
-        int? Reject(string report) => report.Length > limit && Interlocked.Increment(ref rejections) > 0 ? 413 : null;
+        var uploads = 0;
+        int? Reject(string report) => report.Length > 9000 && Interlocked.Increment(ref uploads) != 2 ? 413 : null;
         await using var proxy = await StartProxy(app, Reject);
         var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
         await app.StartAsync();
         await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 9900));
-        limit = 9000;
         var ids = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => app.Jobs.EnqueueAsync(type, 9000)));
         foreach (var id in ids) await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(id));
-        Check.Equal(true, rejections < 3 * ids.Length, $"whether {rejections} rejections are few");
+        Check.Equal(true, uploads < 3 * ids.Length, $"whether {uploads} uploads are few");
     }
 
     public static async Task ARetryOvertakesReportsThatNeverPass(App _)

@@ -11,8 +11,11 @@ import (
 
 // A proxy's backends can have different body limits, so one response 413 proves little. But most
 // proxies have one limit. Repeats then only occupy the link, and a proxy may block a client that
-// causes many errors. So all requests share a few repeats. If their size has passed before, the
-// repeats are called checks, and continue until so many fail that the limit must have been lowered.
+// causes many errors. So all requests share a few repeats.
+//
+// A request that passes after one of at most its size was rejected shows that the limits do differ.
+// Up to its size, repeats are then called checks, and continue until so many fail that the limit
+// must have been lowered.
 const (
 	sharedRepeats, sharedRepeatsPeriod = 3, time.Minute
 	sharedRepeatsWindow                = time.Second // from a request's first try
@@ -26,12 +29,13 @@ const (
 
 // bodyLimit is what a client has learned about a proxy's body limits.
 type bodyLimit struct {
-	mu            sync.Mutex
-	largestPassed int
-	repeatsLeft   int
-	refillAt      time.Time
-	checksRunning int
-	failedChecks  []int // sizes; they start over when a request as large as one of them passes
+	mu               sync.Mutex
+	smallestRejected int // 0 before the first rejection
+	largestPassed    int // of the requests that show that the limits differ
+	repeatsLeft      int
+	refillAt         time.Time
+	checksRunning    int
+	failedChecks     []int // sizes; they start over when a request as large as one of them passes
 }
 
 // PastBodyLimit calls send, which makes a request of about size bytes. It repeats that while a
@@ -46,6 +50,9 @@ func (r *Router) PastBodyLimit(size int, send func() error) error {
 			b.passed(size, tries)
 		}
 		rejected := errors.Is(err, wire.ErrBodyTooLarge)
+		if rejected {
+			b.rejected(size)
+		}
 		if isCheck {
 			b.endCheck(size, rejected)
 		}
@@ -63,12 +70,22 @@ func (r *Router) PastBodyLimit(size int, send func() error) error {
 func (b *bodyLimit) passed(size, tries int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.largestPassed = max(b.largestPassed, size)
+	if b.smallestRejected > 0 && size >= b.smallestRejected {
+		b.largestPassed = max(b.largestPassed, size)
+	}
 	if len(b.failedChecks) > 0 && size >= slices.Min(b.failedChecks) {
 		b.failedChecks = nil
 	}
 	if tries > 1 { // the limits do differ
 		b.repeatsLeft = sharedRepeats
+	}
+}
+
+func (b *bodyLimit) rejected(size int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.smallestRejected == 0 || size < b.smallestRejected {
+		b.smallestRejected = size
 	}
 }
 

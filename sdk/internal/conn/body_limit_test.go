@@ -19,6 +19,7 @@ func TestPastBodyLimit_SharesFewRepeatsUnlessTheSizeHasPassed(t *testing.T) {
 			size, rejections, wantTries int
 			idle, upload                time.Duration
 		}{
+			{name: "a pass before any rejection proves nothing", size: 10, wantTries: 1},
 			{name: "a slow upload", size: 10, rejections: always, wantTries: 1, upload: 2 * time.Second},
 			{name: "the first quick one", size: 10, rejections: always, wantTries: 4},
 			{name: "no repeats left", size: 10, rejections: always, wantTries: 1},
@@ -49,9 +50,8 @@ func TestPastBodyLimit_SharesFewRepeatsUnlessTheSizeHasPassed(t *testing.T) {
 func TestPastBodyLimit_RequestsFindALoweredLimitTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var router Router
-		if err := router.PastBodyLimit(10, func() error { return nil }); err != nil {
-			t.Fatal(err)
-		}
+		router.bodyLimit.rejected(10)
+		router.bodyLimit.passed(10, 1)
 		const requests = 30
 		var rejections atomic.Int32
 		var all sync.WaitGroup
@@ -77,6 +77,7 @@ func TestPastBodyLimit_RequestsFindALoweredLimitTogether(t *testing.T) {
 
 func TestPastBodyLimit_KeepsTryingWhileRequestsOfItsSizePass(t *testing.T) {
 	var router Router
+	router.bodyLimit.rejected(10)
 	tries := 0
 	err := router.PastBodyLimit(10, func() error {
 		tries++

@@ -6,6 +6,7 @@ import base64
 import functools
 import http.client
 import json
+import mmap
 import os
 import random
 import socket
@@ -71,8 +72,11 @@ class BodyLimit:
 
     One response 413 does not show that, because a proxy's backends can have different limits. But
     most proxies have one limit. Repeats then only occupy the link, and a proxy may block a client
-    that causes many errors. So all requests share a few repeats. If their size has passed before, the
-    repeats are called checks, and continue until so many fail that the limit must have been lowered.
+    that causes many errors. So all requests share a few repeats.
+
+    A request that passes after one of at most its size was rejected shows that the limits do differ.
+    Up to its size, repeats are then called checks, and continue until so many fail that the limit
+    must have been lowered.
     """
 
     _SHARED_REPEATS, _PERIOD = 3, 60.0
@@ -81,13 +85,21 @@ class BodyLimit:
     _CHECK_WAIT, _CHECK_WAIT_STEP = 5.0, 0.01  # for the checks of other requests, which an outage can hold up
     _MAX_TRIES = 24
     _PAUSE = 0.2  # before a request gives up, it waits to see whether others pass
+    _REPEATS = struct.Struct("id")  # how many are left, and when they are refilled
 
     def __init__(self) -> None:
         # There is no lock, which a fork could inherit while it is held. A race costs one repeat.
-        self._largest_passed = self._repeats_left = 0
-        self._refill_at = float("-inf")
+        self._smallest_rejected = float("inf")
+        self._largest_passed = 0  # of the requests that show that the limits differ
+        self._repeats: bytearray | mmap.mmap = bytearray(self._REPEATS.pack(0, float("-inf")))
         self._running_checks: list[int] = []  # sizes
         self._failed_checks: list[int] = []  # they start over when a request as large as one of them passes
+
+    def share_with_forks(self) -> None:
+        """Keeps the processes of a pool from multiplying the repeats."""
+        page = mmap.mmap(-1, self._REPEATS.size)
+        page.write(self._repeats)
+        self._repeats = page
 
     def confirm(self, size: int, request: Callable[[], T]) -> T:
         """Makes a request, and repeats it while a proxy may be wrong to find it too large."""
@@ -99,9 +111,12 @@ class BodyLimit:
                 response = self._check(size, request) if is_check else request()
                 break
             except Refused as e:
+                if e.error._proxy_status != 413:
+                    raise
                 rejections.append(e)
+                self._smallest_rejected = min(self._smallest_rejected, size)
                 lowered = is_check and size > self._largest_passed
-                if e.error._proxy_status != 413 or lowered or not self._await_repeat(size, len(rejections), began):
+                if lowered or not self._await_repeat(size, len(rejections), began):
                     raise
                 is_check = size <= self._largest_passed
                 if is_check and not self._await_check(size):
@@ -111,11 +126,12 @@ class BodyLimit:
                 if rejections and size > self._largest_passed:
                     raise rejections[-1] from None
                 raise
-        self._largest_passed = max(self._largest_passed, size)
+        if size >= self._smallest_rejected:
+            self._largest_passed = max(self._largest_passed, size)
         if size >= min(self._failed_checks, default=0):
             self._failed_checks = []
         if rejections:  # the limits do differ
-            self._repeats_left = self._SHARED_REPEATS
+            self._refill()
         return response
 
     def _await_check(self, size: int) -> bool:
@@ -157,12 +173,17 @@ class BodyLimit:
         return time.monotonic() - began < self._WINDOW and self._take_repeat()
 
     def _take_repeat(self) -> bool:
+        left: int
+        left, refill_at = self._REPEATS.unpack_from(self._repeats)
         now = time.monotonic()
-        if now > self._refill_at:
-            self._repeats_left = self._SHARED_REPEATS
-            self._refill_at = now + self._PERIOD
-        self._repeats_left -= 1
-        return self._repeats_left >= 0
+        if now > refill_at:
+            left, refill_at = self._SHARED_REPEATS, now + self._PERIOD
+        self._repeats[:] = self._REPEATS.pack(max(left - 1, 0), refill_at)
+        return left > 0
+
+    def _refill(self) -> None:
+        _, refill_at = self._REPEATS.unpack_from(self._repeats)
+        self._repeats[:] = self._REPEATS.pack(self._SHARED_REPEATS, refill_at)
 
 
 def base_url(address: str, scheme: str = "http") -> str:

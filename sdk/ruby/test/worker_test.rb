@@ -165,13 +165,15 @@ class WorkerTest < FanfoldTest
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.
   def test_reports_find_a_lowered_body_limit_together
     limit = Fanfold.const_get(:BodyLimit).new
-    limit.passed(10)
     attempt = Struct.new(:stopped).new
+    too_large = Fanfold::Error.new("HTTP", "too large", status: 413)
+    limit.upload(attempt, 10, too_large) { nil }
+    limit.passed(10)
     rejections = Queue.new
     reject = lambda do
       sleep 0.005
       rejections << 413
-      Fanfold::Error.new("HTTP", "too large", status: 413)
+      too_large
     end
     errors = Array.new(30) { Thread.new { limit.upload(attempt, 10, nil, &reject) } }.map(&:value)
     assert_equal [413] * 30, errors.map(&:status)

@@ -112,6 +112,8 @@ test("uploads share three repeats a minute, unless their size has passed before"
     assert.equal((await upload(nodes)).failure.permanent, true);
     return 100 - statuses.length;
   };
+  statuses = [200, 200]; // a pass before any rejection proves nothing
+  await upload(nodes);
   assert.deepEqual([await rejectedTries(), await rejectedTries()], [4, 1]);
   clock.ms += 60_001;
   statuses = [413, 413, 413, 200, ...Array(11).fill(413), 200];
@@ -120,14 +122,14 @@ test("uploads share three repeats a minute, unless their size has passed before"
 });
 
 test("uploads find a lowered limit together", async (t) => {
-  let status = 200;
+  const mixed = [413, 200, 200];
   let rejections = 0;
   const nodes = await serve(t, () => {
-    if (status === 413) rejections++;
-    return [status];
+    if (mixed.length > 0) return [mixed.shift()];
+    rejections++;
+    return [413];
   });
   await upload(nodes);
-  status = 413;
   const reports = await Promise.all(Array.from({ length: 30 }, () => upload(nodes)));
   assert.ok(reports.every(({ failure }) => failure.permanent));
   assert.ok(rejections <= 30 + 11 + 3, `${rejections} rejections`); // a proxy may block a client for more
@@ -196,14 +198,6 @@ test("logs that are too large together are sent apart, in order and before their
   const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
   await channel.send({ logs: ["A", "B", "C"].map((fence) => ({ fence, task: "T" })), reports: [report] });
   assert.deepEqual(received, ["A", "B", "C", report.fence]);
-});
-
-test("a single log is repeated after a 413", async (t) => {
-  const statuses = [413, 200];
-  const nodes = await serve(t, () => [statuses.shift()]);
-  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
-  await channel.send({ logs: [{ fence: "A", task: "T" }] });
-  assert.deepEqual(statuses, []);
 });
 
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {

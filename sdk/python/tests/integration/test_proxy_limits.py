@@ -4,10 +4,12 @@ import collections
 import contextlib
 import http.client
 import http.server
+import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -168,6 +170,7 @@ def test_requests_share_few_repeats_unless_their_size_has_passed(monkeypatch):
             limit.confirm(size, request)
         return state.tries
 
+    assert tries(10, rejections=0) == 1  # a pass before any rejection proves nothing
     assert tries(10, seconds=2.0) == 1
     assert [tries(10), tries(10)] == [4, 1]
     state.now += 61
@@ -179,7 +182,7 @@ def test_requests_share_few_repeats_unless_their_size_has_passed(monkeypatch):
 
 def test_requests_find_a_lowered_limit_together():
     limit = _wire.BodyLimit()
-    limit.confirm(10, lambda: None)
+    limit.confirm(10, mock.Mock(side_effect=[_wire.refused(413, "", b""), None]))
     rejections = []
 
     def reject():
@@ -191,6 +194,22 @@ def test_requests_find_a_lowered_limit_together():
         uploads = [pool.submit(limit.confirm, 10, reject) for _ in range(30)]
     assert all(isinstance(upload.exception(), _wire.Refused) for upload in uploads)
     assert len(rejections) < 2 * 30  # a proxy may block a client that causes many more errors
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_forks_share_the_repeats():
+    limit = _wire.BodyLimit()
+    limit.share_with_forks()
+    reject = mock.Mock(side_effect=_wire.refused(413, "", b""))
+    if (pid := os.fork()) == 0:
+        try:
+            limit.confirm(10, reject)
+        finally:
+            os._exit(0)
+    os.waitpid(pid, 0)
+    with pytest.raises(_wire.Refused):
+        limit.confirm(10, reject)
+    assert reject.call_count == 1
 
 
 def test_a_repeat_that_times_out_leaves_the_413_standing():

@@ -4,8 +4,11 @@ module Fanfold
   # Decides whether a report is too large for every route to the cluster. One response 413 does not
   # show that, because a proxy's backends can have different limits. But most proxies have one limit.
   # Repeats then only occupy the link and a slot, and a proxy may block a client that causes many errors.
-  # So all reports share a few repeats. If their size has passed before, the repeats are called checks,
-  # and continue until so many fail that the limit must have been lowered.
+  # So all reports share a few repeats.
+  #
+  # A request that passes after a report of at most its size was rejected shows that the limits do differ.
+  # Up to its size, repeats are then called checks, and continue until so many fail that the limit must
+  # have been lowered.
   class BodyLimit
     SHARED_REPEATS = 3
     PERIOD = 60
@@ -18,14 +21,16 @@ module Fanfold
 
     def initialize
       @lock = Mutex.new
-      @largest_passed = @repeats_left = @checks_running = 0
+      @smallest_rejected = Float::INFINITY
+      @largest_passed = 0 # of the requests that show that the limits differ
+      @repeats_left = @checks_running = 0
       @failed_checks = [] # sizes; they start over when a request as large as one of them passes
       @refill_at = -Float::INFINITY
     end
 
     def passed(bytes)
       @lock.synchronize do
-        @largest_passed = [@largest_passed, bytes].max
+        @largest_passed = [@largest_passed, bytes].max if bytes >= @smallest_rejected
         @failed_checks.clear if @failed_checks.any? { |failed| failed <= bytes }
       end
     end
@@ -78,6 +83,7 @@ module Fanfold
 
     # Returns whether a report that was rejected this often gets another try.
     def await_repeat(attempt, bytes, tries, began)
+      @lock.synchronize { @smallest_rejected = [@smallest_rejected, bytes].min }
       if tries >= MAX_TRIES
         @lock.synchronize { @largest_passed = 0 } # the limit has been lowered
         return false

@@ -1,7 +1,10 @@
 // A proxy's backends can have different body limits, so one response 413 proves little. But most
 // proxies have one limit. Repeats then only occupy the link, and a proxy may block a client that causes
-// many errors. So all requests share a few repeats. If their size has passed before, the repeats are
-// called checks, and continue until so many fail that the limit must have been lowered.
+// many errors. So all requests share a few repeats.
+//
+// A request that passes after one of at most its size was rejected shows that the limits do differ. Up to
+// its size, repeats are then called checks, and continue until so many fail that the limit must have been
+// lowered.
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
@@ -20,6 +23,8 @@ export function isOverBodyLimit(error: unknown): boolean {
 }
 
 export class BodyLimit {
+  #smallestRejected = Infinity;
+  /** Of the requests that show that the limits differ. */
   #largestPassed = 0;
   #repeatsLeft = 0;
   #refillAt = -Infinity;
@@ -33,13 +38,15 @@ export class BodyLimit {
     for (let tries = 1, isCheck = false; ; tries++) {
       try {
         const response = await (isCheck ? this.#check(size, send) : send());
-        this.#largestPassed = Math.max(this.#largestPassed, size);
+        if (size >= this.#smallestRejected) this.#largestPassed = Math.max(this.#largestPassed, size);
         if (size >= Math.min(...this.#failedChecks)) this.#failedChecks = [];
         if (tries > 1) this.#repeatsLeft = sharedRepeats; // the limits do differ
         return response;
       } catch (error) {
+        if (!isOverBodyLimit(error)) throw error;
+        this.#smallestRejected = Math.min(this.#smallestRejected, size);
         const lowered = isCheck && size > this.#largestPassed;
-        if (!isOverBodyLimit(error) || lowered || !(await this.#awaitRepeat(size, tries, began))) throw error;
+        if (lowered || !(await this.#awaitRepeat(size, tries, began))) throw error;
         isCheck = size <= this.#largestPassed;
         if (isCheck && !(await this.#awaitCheck(size))) throw error;
       }
