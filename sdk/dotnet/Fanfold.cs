@@ -754,7 +754,6 @@ internal sealed class BodyLimit
     private const int PauseMs = 200; // before a report gives up, it waits to see whether others pass
     private readonly Lock guard = new();
     private readonly List<int> failedChecks = []; // sizes; they start over when a report as large as one passes
-    private readonly HashSet<Task> uploads = []; // under way
     private int smallestRejected = int.MaxValue;
     private int largestPassed; // of the reports that show that the limits differ
     private int repeatsLeft, checksRunning;
@@ -770,10 +769,7 @@ internal sealed class BodyLimit
         var isCheck = false;
         for (var tries = 1; ; tries++)
         {
-            var pending = upload();
-            lock (guard) uploads.Add(pending);
-            var (_, bytes, error) = await pending;
-            lock (guard) uploads.Remove(pending);
+            var (_, bytes, error) = await upload();
             if (error is null) Passed(bytes, tries);
             if (isCheck) EndCheck(bytes, error);
             var lowered = isCheck && !HasPassed(bytes);
@@ -836,10 +832,6 @@ internal sealed class BodyLimit
         var quick = Environment.TickCount64 - began < WindowMs;
         if (HasPassed(bytes)) return quick || job.Stopped == StopReason.None;
         if (quick && TakeRepeat()) return true;
-        // A rejection comes at once, but a large report that passes takes longer than the pause.
-        Task others;
-        lock (guard) others = Task.WhenAll(uploads);
-        if (job.Stopped == StopReason.None) await Task.WhenAny(others, Task.Delay(CheckWaitMs));
         await Task.Delay(PauseMs);
         return HasPassed(bytes) || (quick && TakeRepeat());
     }
