@@ -110,7 +110,8 @@ internal static class WorkerTests
     public static async Task AResultPassesBackendsWithDifferentBodyLimits(App app)
     {
         var uploads = 0;
-        await using var proxy = await StartProxy(app, report => report.Length > 9000 && uploads++ % 9 != 1 ? 413 : null);
+        int? Reject(string report) => report.Length > 9000 && uploads++ % 9 != 1 ? 413 : null;
+        await using var proxy = await StartProxy(app, Reject);
         var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
         await app.StartAsync();
         foreach (var length in (int[])[9200, 9100, 9000])
