@@ -50,6 +50,8 @@ type callOptions struct {
 	state   *callState    // updated around each try; may be nil
 	// transfer is "upload" or "download" if the call moves a large value.
 	transfer string
+	// resultBytes is the size of a result's chunk, which gets more time on a slow uplink.
+	resultBytes int
 }
 
 // callState is the progress of a shared submit request, for callers that give up before it ends.
@@ -109,7 +111,8 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 	for ctx.Err() == nil {
 		base, api := c.pick(ctx)
 		p.state.set(last, unknown, true)
-		err := c.router.Try(ctx, base, pause.n, p.timeout, func(ctx context.Context) error { return f(ctx, api) })
+		try := func(ctx context.Context) error { return f(ctx, api) }
+		err := c.router.Try(ctx, base, pause.n, p.timeout, p.resultBytes, try)
 		if err == nil {
 			return nil
 		}

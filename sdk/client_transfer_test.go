@@ -49,6 +49,36 @@ func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
 	}
 }
 
+func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+			return strings.Repeat("x", 300<<10), nil
+		})
+		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+		const perChunk = 45 * time.Second // longer than the default timeout of a call
+		var tries atomic.Int64
+		l.node.transfer = func() error {
+			if tries.Add(1) > 10 {
+				t.Error("the tries keep timing out")
+				return nil
+			}
+			time.Sleep(perChunk)
+			return nil
+		}
+		s := l.next(t, false)
+		s.assign("large", "1", 0, 1)
+		report := s.reports(1)[0]
+		if report.GetResult().GetBlob() == nil {
+			t.Errorf("the report is %v, want the result", report)
+		}
+		s.ack("", report)
+		stop()
+		s.leave()
+		<-done
+		time.Sleep(perChunk) // the node's handlers end
+	})
+}
+
 func TestWorker_KeepsAResultWhoseUploadIsRejected(t *testing.T) {
 	codes := []connect.Code{connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeUnimplemented}
 	for _, code := range codes {

@@ -23,7 +23,7 @@ func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Val
 	return c.valueWhile(ctx, doc, result, func() bool { return false })
 }
 
-// valueWhile is like value, but retries a chunk that has timed out while wanted returns true. To
+// valueWhile is like value, but keeps retrying a result's chunk while wanted returns true. To
 // start over instead would leave the earlier chunks on disks that may be nearly full.
 func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted func() bool) (*apiv1.Value, error) {
 	switch {
@@ -34,25 +34,49 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 			ErrTooLarge, len(doc), wire.MaxValue)
 	}
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
-		for began := time.Now(); ; {
-			err := c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-				put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
-				return c.router.PastBodyLimit(len(chunk), func() error {
-					req := connect.NewRequest(put)
-					req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
-					_, err := api.PutChunk(ctx, req)
-					return err
-				})
-			})
-			if !errors.Is(err, context.DeadlineExceeded) || !wanted() || time.Since(began) > chunkTimeout {
-				return err
-			}
+		put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
+		if result {
+			return c.putResultChunk(ctx, put, wanted)
 		}
+		return c.retry(ctx, uploadCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			return c.putChunk(ctx, api, put)
+		})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("upload: %w", err)
 	}
 	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(doc)), Sha256: sum}}, nil
+}
+
+// putResultChunk asks wanted after each defaultTimeout. It does so between tries, because on a slow
+// link one try can take longer than that.
+func (c *Client) putResultChunk(ctx context.Context, put *apiv1.PutChunkRequest, wanted func() bool) error {
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	call := uploadCall
+	call.endless = true
+	call.resultBytes = len(put.Data)
+	began := time.Now()
+	asked := began
+	return c.retry(ctx, call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		if time.Since(asked) >= defaultTimeout {
+			asked = time.Now()
+			if !wanted() || time.Since(began) > chunkTimeout {
+				giveUp(context.DeadlineExceeded)
+				return ctx.Err()
+			}
+		}
+		return c.putChunk(ctx, api, put)
+	})
+}
+
+func (c *Client) putChunk(ctx context.Context, api apiv1connect.FanfoldClient, put *apiv1.PutChunkRequest) error {
+	return c.router.PastBodyLimit(len(put.Data), func() error {
+		req := connect.NewRequest(put)
+		req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
+		_, err := api.PutChunk(ctx, req)
+		return err
+	})
 }
 
 // keepUpload keeps an uploaded result until its report is acknowledged. The cluster deletes an

@@ -402,15 +402,14 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Lock()
 	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
 	s.mu.Unlock()
-	send := func(ctx context.Context, _ time.Duration) error {
+	send := func(ctx context.Context) error {
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
 		if err == nil {
 			s.receive(res.Msg)
 		}
 		return err
 	}
-	router := s.worker.client.router
-	err := router.PastBodyLimit(size, func() error { return router.Poll(p.ctx, p.base, false, send) })
+	err := s.worker.client.router.SendWork(p.ctx, p.base, size, send)
 	if divisible && errors.Is(err, wire.ErrBodyTooLarge) {
 		return p.sendInParts(m)
 	}

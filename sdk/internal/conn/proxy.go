@@ -142,9 +142,22 @@ func (r *Router) NoteFailure(base string) {
 	}
 }
 
+// A pollRequest is told how long the node may wait.
+type pollRequest func(ctx context.Context, wait time.Duration) error
+
 // Poll makes an idempotent request, and repeats it while it times out. If waits is set, it is a
-// long poll, and request is told how long the node may wait.
-func (r *Router) Poll(ctx context.Context, base string, waits bool, request func(ctx context.Context, wait time.Duration) error) (err error) {
+// long poll.
+func (r *Router) Poll(ctx context.Context, base string, waits bool, request pollRequest) error {
+	return r.repeatTimeouts(ctx, base, waits, 0, request)
+}
+
+// SendWork is like Poll, for a worker's message of about size bytes.
+func (r *Router) SendWork(ctx context.Context, base string, size int, send func(context.Context) error) error {
+	request := func(ctx context.Context, _ time.Duration) error { return send(ctx) }
+	return r.PastBodyLimit(size, func() error { return r.repeatTimeouts(ctx, base, false, size, request) })
+}
+
+func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, size int, request pollRequest) error {
 	for n := range pollTries {
 		wait, limit := time.Duration(0), min(r.timeoutOfTry(base, n), askTimeout)
 		if waits {
@@ -155,12 +168,17 @@ func (r *Router) Poll(ctx context.Context, base string, waits bool, request func
 		} else if n%4 == 3 {
 			limit = TryTimeout
 		}
+		limit = max(limit, r.uplink.allowanceFor(size))
+		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
 		stop := timeout.AfterFunc(wait+limit, cancel)
-		err = request(try, wait)
-		timedOut := !stop()
+		err := request(try, wait)
+		timedOut := !stop() && err != nil
 		cancel()
-		if err == nil || !timedOut || ctx.Err() != nil {
+		if ctx.Err() == nil {
+			r.uplink.note(size, began, timedOut)
+		}
+		if !timedOut || ctx.Err() != nil {
 			return err
 		}
 		r.NoteTimeout(base)

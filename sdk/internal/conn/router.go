@@ -55,6 +55,7 @@ type Router struct {
 	lastStatus atomic.Int32 // of the latest request's response; 0 if it had none
 	transport  *transport   // set by NewHTTPClient; nil if the program has its own HTTP client
 	bodyLimit  bodyLimit
+	uplink     uplink
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host

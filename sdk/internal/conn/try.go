@@ -25,20 +25,28 @@ const TryTimeout = 5 * time.Second
 
 // Try runs the nth try of a call to base, counting from 0. It cancels f's context after timeout, or
 // sooner if another node has become the leader or a proxy has recently hung. With a timeout of 0 it
-// just calls f.
-func (r *Router) Try(ctx context.Context, base string, n int, timeout time.Duration, f func(context.Context) error) error {
+// just calls f. resultBytes is how much of a task's result f uploads.
+func (r *Router) Try(
+	ctx context.Context, base string, n int, timeout time.Duration, resultBytes int, f func(context.Context) error,
+) error {
 	if timeout == 0 {
 		return f(ctx)
 	}
 	if timeout >= TryTimeout && r.proxyHung.Load() {
 		timeout += r.timeoutOfTry(base, n) - TryTimeout
 	}
+	timeout = max(timeout, r.uplink.allowanceFor(resultBytes))
+	began := time.Now()
 	try, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer r.probeLeader(try, base, probeAfter, cancel)()
 	err := f(try)
-	if err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
+	timedOut := err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil
+	if timedOut {
 		r.NoteTimeout(base)
+	}
+	if ctx.Err() == nil {
+		r.uplink.note(resultBytes, began, timedOut)
 	}
 	if errors.Is(err, context.Canceled) && try.Err() != nil && ctx.Err() == nil {
 		return errReplaced

@@ -1,0 +1,76 @@
+package conn
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// sendWork repeats a message whose upload needs that long, as a worker does with each new link. It
+// returns the time until the message has passed.
+func sendWork(t *testing.T, router *Router, size int, needs time.Duration) time.Duration {
+	t.Helper()
+	send := func(ctx context.Context) error {
+		select {
+		case <-time.After(needs):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	began := time.Now()
+	for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
+		if time.Since(began) > time.Hour {
+			t.Fatalf("a message that needs %v never passes", needs)
+		}
+	}
+	return time.Since(began)
+}
+
+func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		router := &Router{paths: map[string]*path{}}
+		const size, needs = 200 << 10, 100 * time.Second
+		sendWork(t, router, size, needs)
+		if took := sendWork(t, router, size, needs); took != needs {
+			t.Errorf("the next message takes %v, want one try of %v", took, needs)
+		}
+		if got := router.uplink.allowanceFor(100); got != 0 {
+			t.Errorf("a small message gets %v more", got)
+		}
+		sendWork(t, router, size, time.Millisecond)
+		if got := router.uplink.allowanceFor(size); got != 0 {
+			t.Errorf("on a fast link, a frozen node would hold a message up for %v", got)
+		}
+	})
+}
+
+func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var link uplink
+		const size = 256 << 10
+		try := func(size int, took time.Duration, timedOut bool) {
+			began := time.Now()
+			time.Sleep(took)
+			link.note(size, began, timedOut)
+		}
+		for range 5 {
+			try(size, TryTimeout, true)
+			try(size, 3*time.Second, false)
+		}
+		if got := link.allowanceFor(size); got != 0 {
+			t.Errorf("after single timeouts, the allowance is %v", got)
+		}
+		try(size, TryTimeout, true)
+		try(size/4, time.Second, false)
+		try(size, TryTimeout, true)
+		if link.allowanceFor(size) == 0 {
+			t.Error("a smaller request has hidden the stall")
+		}
+		time.Sleep(2 * allowanceLasts)
+		if got := link.allowanceFor(size); got != 0 {
+			t.Errorf("much later, the allowance is %v", got)
+		}
+	})
+}
