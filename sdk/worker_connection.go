@@ -63,6 +63,7 @@ type connector struct {
 	serving    bool        // current has not been seen to end
 	unanswered []*workLink // oldest first
 	pause      backoff
+	refusals   conn.Refusals
 }
 
 // keepConnected reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
@@ -145,18 +146,20 @@ func (c *connector) failed(ctx context.Context, base string, err error) error {
 	if v.final && !errors.Is(v.err, ErrLeaseLost) {
 		return v.err
 	}
+	proxyStatus := 0
 	if _, fromNode := errors.AsType[*APIError](v.err); !fromNode {
-		v.after += c.refusalPause(base)
+		proxyStatus = c.client.router.ProxyStatus(base)
 	}
+	v.after += c.refusalPause(proxyStatus)
 	c.pause.wait(ctx, v)
 	return nil
 }
 
 // refusalPause returns the pause that spares a proxy's rate limit. It is at most one heartbeat
 // interval, because a cluster that returns from an outage renews the lease.
-func (c *connector) refusalPause(base string) time.Duration {
+func (c *connector) refusalPause(proxyStatus int) time.Duration {
 	s := c.session
-	pause := c.client.router.RefusalPause(base, s.outage.duration())
+	pause := c.refusals.Pause(proxyStatus, s.outage.duration())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.beat == 0 { // there is no lease yet

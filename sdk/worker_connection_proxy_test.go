@@ -52,18 +52,11 @@ func TestWorker_ReconnectsMoreSlowlyWhileAProxyRefuses(t *testing.T) {
 // of more than a heartbeat could miss.
 func TestWorker_LimitsThePauseForAProxy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		proxy := &refusingProxy{status: http.StatusTooManyRequests}
-		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: proxy}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer client.Close()
-		_, _ = client.Status(t.Context(), "job") // records the proxy's status
 		const beat = 100 * time.Millisecond
-		c := &connector{client: client, session: &session{beat: beat}}
+		c := &connector{session: &session{beat: beat}}
 		c.session.outage.begins(func(error) {})
 		for _, want := range []time.Duration{0, beat} {
-			if got := c.refusalPause("http://proxy"); got != want {
+			if got := c.refusalPause(http.StatusTooManyRequests); got != want {
 				t.Errorf("the pause is %v, want %v", got, want)
 			}
 			time.Sleep(time.Second)

@@ -9,10 +9,15 @@ import (
 // pace would then keep it exceeded long after an outage.
 const (
 	// The errors of one bad backend add no pause. It is short, because a proxied worker has just
-	// 10 s to reconnect.
+	// 10 s to reconnect, and other clients may be the ones that exceed the limit.
 	refusedAfter, refusedPause = 500 * time.Millisecond, 300 * time.Millisecond
+	// This soon after other errors, the workers' own retries have probably exceeded the limit.
+	selfInflictedWithin = 30 * time.Second
+	// They then send fewer requests than when they are connected. That outlasts a welcome, because
+	// the limit may have had room for just one request.
+	throttledPause, throttledFor = PollWait, 10 * time.Second
 	// If the cluster is running, a default lease has ended by then.
-	throttledAfter, throttledPause = 15 * time.Second, 3 * time.Second
+	lockedOutAfter, lockedOutPause = 15 * time.Second, 3 * time.Second
 )
 
 // noteResponse records the status of a request's response, or that there was none.
@@ -26,19 +31,44 @@ func (r *Router) noteResponse(res *http.Response) {
 	}
 }
 
-// RefusalPause returns the pause that a worker adds when a try at base has failed without an error
-// from a node, and its outage has lasted this long. It is 0 unless a proxy has refused the try.
-func (r *Router) RefusalPause(base string, outage time.Duration) time.Duration {
-	if p, known := r.pathTo(hostOf(base)); (known && !p.proxied) || outage < refusedAfter {
+// ProxyStatus returns the status of the latest response, unless base is known to be a node.
+func (r *Router) ProxyStatus(base string) int {
+	if p, known := r.pathTo(hostOf(base)); known && !p.proxied {
 		return 0
 	}
-	switch r.lastStatus.Load() {
-	case http.StatusTooManyRequests:
-		if outage >= throttledAfter {
-			return throttledPause
-		}
+	return int(r.lastStatus.Load())
+}
+
+// Refusals spaces a worker's tries to reconnect through a proxy.
+type Refusals struct {
+	otherErrorAt   time.Time // of the last failed try without a response 429
+	throttledUntil time.Time
+}
+
+// Pause returns what to add to the pause after a failed try, when the outage has lasted this long.
+// proxyStatus is 0 unless a proxy has refused the try.
+func (r *Refusals) Pause(proxyStatus int, outage time.Duration) time.Duration {
+	if proxyStatus == http.StatusTooManyRequests {
+		return r.pauseAtRateLimit(outage)
+	}
+	r.otherErrorAt = time.Now()
+	isDown := proxyStatus >= http.StatusBadGateway && proxyStatus <= http.StatusGatewayTimeout
+	if isDown && outage >= refusedAfter {
 		return refusedPause
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+	}
+	return 0
+}
+
+func (r *Refusals) pauseAtRateLimit(outage time.Duration) time.Duration {
+	if outage >= refusedAfter && time.Since(r.otherErrorAt) < selfInflictedWithin {
+		r.throttledUntil = time.Now().Add(throttledFor)
+	}
+	switch {
+	case outage >= lockedOutAfter:
+		return lockedOutPause
+	case time.Now().Before(r.throttledUntil):
+		return throttledPause
+	case outage >= refusedAfter:
 		return refusedPause
 	}
 	return 0

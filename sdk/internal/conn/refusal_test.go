@@ -1,0 +1,36 @@
+package conn
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRefusals_SlowDownMostIfTheirOwnRetriesHaveExceededTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var refusals Refusals
+		const ms, s = time.Millisecond, time.Second
+		for _, step := range []struct {
+			name               string
+			status             int
+			idle, outage, want time.Duration
+		}{
+			{name: "a single 429", status: 429},
+			{name: "other clients exceed the limit", status: 429, outage: s, want: 300 * ms},
+			{name: "a single 502", status: 502},
+			{name: "a single 429 after it", status: 429},
+			{name: "an outage", status: 502, outage: s, want: 300 * ms},
+			{name: "the limit in an outage", status: 429, outage: s, want: 2 * s},
+			{name: "the limit after a welcome", status: 429, idle: 5 * s, want: 2 * s},
+			{name: "a single 429 much later", status: 429, idle: 6 * s},
+			{name: "other clients again", status: 429, idle: time.Minute, outage: s, want: 300 * ms},
+			{name: "the lease has ended", status: 429, outage: 15 * s, want: 3 * s},
+			{name: "an error of a node", outage: 15 * s},
+		} {
+			time.Sleep(step.idle)
+			if got := refusals.Pause(step.status, step.outage); got != step.want {
+				t.Errorf("%s: the pause is %v, want %v", step.name, got, step.want)
+			}
+		}
+	})
+}
