@@ -11,6 +11,7 @@ from typing import Protocol
 
 from ._errors import Error
 from ._polling import Polling
+from ._proxy_pause import ProxyPause
 from ._session import RELEASES, Message, Session
 from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
@@ -19,14 +20,6 @@ _log = logging.getLogger("fanfold")
 _DIRECT_WAIT = 0.25  # for the test of the leader's own address, before a proxy or follower is used
 _RETEST_AFTER = 300.0  # whether a proxy passes streams
 _UNANSWERED_MAX = 3  # hellos that are kept open
-
-# A proxy's rate limit may count the requests that it denies, so quick retries can keep it exceeded
-# forever. The added pause is short as long as the worker can still save its lease.
-_OUTAGE_STATUSES = (429, 502, 503, 504)
-_OUTAGE_AFTER = 0.5  # so that the errors of one bad backend add no pause
-_OUTAGE_PAUSE = 0.3
-_LOCKOUT_AFTER = 15.0  # if the cluster is running, a default lease has ended by then
-_LOCKOUT_PAUSE = 3.0
 
 _TOO_LARGE_PAUSE = 1.0
 _TOO_LARGE_WARN_EVERY = 30.0
@@ -69,6 +62,7 @@ class Connection(threading.Thread):
         self._unanswered: list[Channel] = []  # later ones, whose hello may have arrived
         self._tries = 0
         self._alone_since: float | None = None
+        self._proxy_pause = ProxyPause()
         self._warned_alone = False
         self._proxy = ""  # the address of the latest welcomed channel, if that is a proxy
         self._reports_too_large = False  # a proxy has rejected reports on the latest channel
@@ -123,14 +117,12 @@ class Connection(threading.Thread):
 
     def _outage_pause(self, proxy_status: int) -> float:
         """What to add to the usual pause after a try that ended with this status."""
-        if proxy_status not in _OUTAGE_STATUSES or self._alone_since is None:
+        if self._alone_since is None:
             return 0.0
-        lasted = time.monotonic() - self._alone_since
-        if lasted < _OUTAGE_AFTER:
-            return 0.0
-        locked_out = proxy_status == 429 and lasted >= _LOCKOUT_AFTER
+        now = time.monotonic()
+        pause = self._proxy_pause.after(proxy_status, now - self._alone_since, now)
         # A cluster that returns from an outage renews the lease, which may be short.
-        return min(_LOCKOUT_PAUSE if locked_out else _OUTAGE_PAUSE, self._session.heartbeat)
+        return min(pause, self._session.heartbeat)
 
     def _passes(self, e: Refused) -> bool:
         if e.error.code == "HTTP":  # a proxy's own answer; at the start, the address may be wrong

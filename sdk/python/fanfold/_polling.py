@@ -16,6 +16,7 @@ _WAIT = 2.0  # short, because a request that has reached a frozen node looks the
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
+_BACKEND_DOWN = (502, 503)  # after a 504, a repeat would often double the logs
 
 
 class Polling:
@@ -45,7 +46,7 @@ class Polling:
         if divisible and size > _REQUEST_MAX:
             self._send_in_parts(message)
             return
-        call = functools.partial(self._call, "SendWork", request, waits=False)
+        call = functools.partial(self._send_work, request)
         try:
             response = self._nodes.body_limit.confirm(size, call) if reports else call()
         except Refused as e:
@@ -55,6 +56,18 @@ class Polling:
             return
         with session.lock:
             session.receive(response)
+
+    def _send_work(self, request: Message) -> Message:
+        """Repeats a request once if a backend is down.
+
+        After a new hello, a proxy that takes turns could send it to the same backend every time.
+        """
+        try:
+            return self._call("SendWork", request, waits=False)
+        except Refused as e:
+            if e.error._proxy_status not in _BACKEND_DOWN:
+                raise
+        return self._call("SendWork", request, waits=False)
 
     def _send_in_parts(self, message: Message) -> None:
         part = "logs" if message.get("logs") else "reports"  # logs come first
@@ -103,10 +116,12 @@ class Polling:
             conn = self._connections[method] = self._nodes.connection(self._node, timeout)
         if self._over:
             raise Lost(EOFError("the channel is closed"), False)
-        conn.sock.settimeout(timeout)
-        polls = method == "PollWork"
+        nodes, polls = self._nodes, method == "PollWork"
+        uploaded = 0 if polls else len(body)
+        conn.sock.settimeout(max(timeout, nodes.uplink.allowance(uploaded)))
         try:
-            answer = self._nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
+            with nodes.uplink.measure(uploaded):
+                answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
         except Lost:
             if conn.sock is not None:
                 self._stalled.append(self._connections.pop(method))

@@ -23,6 +23,7 @@ from urllib.parse import urlsplit
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_denial, is_verdict, refusal
 from ._routes import Routes
+from ._uplink import Uplink
 from ._warnings import warn_of_late_jobs, warn_once
 
 SERVICE = "/fanfold.v1.Fanfold/"
@@ -231,6 +232,7 @@ class Nodes:
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
         self.body_limit = BodyLimit()
+        self.uplink = Uplink()
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         self.holders: set[object] = set()  # sessions that need connections even after close
@@ -420,8 +422,13 @@ class Nodes:
         body = json.dumps(message).encode()
 
         def attempt(node: str, left: float) -> Any:
-            post = functools.partial(self.post, node, method, body, min(left, wait + self.try_timeout()))
-            return json.loads(self.body_limit.confirm(len(body), post) if uploading_result.get() else post())
+            limit = min(left, wait + self.try_timeout())
+            if not uploading_result.get():
+                return json.loads(self.post(node, method, body, limit))
+            limit = max(limit, self.uplink.allowance(len(body)))
+            post = functools.partial(self.post, node, method, body, limit)
+            with self.uplink.measure(len(body)):
+                return json.loads(self.body_limit.confirm(len(body), post))
 
         answer: dict[str, Any]
         answer, unknown = self._again(method, timeout, changes, attempt)

@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import http.server
 import os
+import select
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +14,7 @@ from unittest import mock
 
 import pytest
 
-from fanfold import Client, JobFailed, Retry, Worker, _connection, _wire, task
+from fanfold import Client, JobFailed, Retry, Worker, _connection, _proxy_pause, _wire, task
 from fanfold._values import INLINE_MAX
 from fanfold.testing import running_worker
 
@@ -30,6 +31,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(411)  # makes the worker poll
             return
         body = self.rfile.read(int(self.headers["Content-Length"]))
+        if len(body) >= INLINE_MAX // 2 and self.hangs_up_within(self.server.upload_seconds):
+            return
         method = self.path.rpartition("/")[2]
         if status := self.server.rule(method, body):
             self.server.rejected[method] += 1
@@ -41,6 +44,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             node.request("POST", self.path, body, headers)
             response = node.getresponse()
             self.respond(response.status, response.read())
+
+    def hangs_up_within(self, seconds):
+        return seconds > 0 and select.select([self.connection], [], [], seconds)[0]
 
     def respond(self, status, body=b""):
         self.send_response(status)
@@ -63,6 +69,7 @@ def proxy(fanfold_node, fanfold_client, monkeypatch):
     server.rule = lambda *_: None
     server.rejected = collections.Counter()
     server.runs = []
+    server.upload_seconds = 0
 
     @task("text", retry=Retry(attempts=3, first=0.001))
     def text(length):
@@ -131,8 +138,43 @@ def test_reconnection_slows_down_in_an_outage(
     assert clock.pauses == pauses
 
 
+def test_reconnection_is_slowest_if_its_own_retries_have_exceeded_the_limit():
+    pause = _proxy_pause.ProxyPause()
+    assert pause.after(429, outage=1, now=1) == 0.3
+    assert pause.after(502, outage=2, now=2) == 0.3
+    assert pause.after(429, outage=3, now=3) == 2
+    assert pause.after(429, outage=0, now=8) == 2  # after a welcome
+    assert pause.after(429, outage=0, now=14) == 0
+    assert pause.after(429, outage=1, now=60) == 0.3
+
+
+def test_a_report_that_meets_a_dead_backend_needs_no_new_link(proxy, clock):
+    assert proxy.submit(1).result(30) == "x"
+    clock.pauses.clear()
+    proxy.rule = lambda _method, body: 502 if b'"reports"' in body and not proxy.rejected else None
+    assert proxy.submit(2).result(30) == "xx"
+    assert proxy.rejected == {"SendWork": 1}
+    assert clock.pauses == []
+
+
+@pytest.mark.parametrize("length", [INLINE_MAX // 2, CHUNKED])
+def test_a_result_passes_a_slow_link(proxy, monkeypatch, length):
+    assert proxy.submit(1).result(30) == "x"
+    usual = 0.1
+    monkeypatch.setattr("fanfold._uplink._SLOW_AFTER", 2 * usual)
+    # The test's own client shares this class.
+    monkeypatch.setattr(
+        _wire.Nodes,
+        "try_timeout",
+        lambda nodes, *_: usual if nodes.pick().endswith(f":{proxy.server_port}") else 5.0,
+    )
+    proxy.upload_seconds = 3 * usual
+    assert proxy.submit(length).result(30) == "x" * length
+    assert proxy.runs == [1, length]
+
+
 def test_a_try_in_an_outage_takes_one_request(proxy, clock, eventually, monkeypatch):
-    monkeypatch.setattr(_connection, "_OUTAGE_AFTER", 0.0)
+    monkeypatch.setattr(_proxy_pause, "_OUTAGE_AFTER", 0.0)
     assert proxy.submit(1).result(30) == "x"
     proxy.rule = lambda *_: 502
     eventually(lambda: proxy.rejected["PollWork"] >= 5)

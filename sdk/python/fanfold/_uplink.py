@@ -1,0 +1,75 @@
+"""Gives a worker's large requests more time on a slow link."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import socket
+import time
+from collections.abc import Iterator
+
+_LARGE_REQUEST = 32 << 10
+_SLOW_AFTER = 10.0  # outlasts a failover
+# The kernel goes on sending what an abandoned try has written, so each one delays the next.
+_ALLOWANCE_STEP = 10.0
+_MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
+# A quick try ends the allowance, and a slow one renews it.
+_QUICK_TRY, _SLOW_TRY = 0.25, 2.0
+_ALLOWANCE_LASTS = 60.0
+
+
+class Uplink:
+    """What a worker has learned about the time that its large requests need.
+
+    The timeout of a try is short, so that a frozen node holds up no result. But on a slow uplink,
+    or one that many uploads share, every try of a large request would time out. So once such
+    requests have done nothing else for a while, they get more time, for as long as they need it.
+    """
+
+    def __init__(self) -> None:
+        # There is no lock, which a fork could inherit while it is held. A race costs one try.
+        self._timeouts = 0  # in a row
+        self._stalled_since = 0.0  # when the first of them began
+        self._stalled_size = 0
+        self._allowance = 0.0
+        self._slow_until = -math.inf
+
+    def allowance(self, size: int) -> float:
+        """The least timeout for a try of that many bytes."""
+        if size < _LARGE_REQUEST or time.monotonic() > self._slow_until:
+            return 0.0
+        return self._allowance
+
+    @contextlib.contextmanager
+    def measure(self, size: int) -> Iterator[None]:
+        """Learns from a try of that many bytes."""
+        began = time.monotonic()
+        timed_out = False
+        try:
+            yield
+        except Exception as e:
+            timed_out = isinstance(e.__cause__, socket.timeout)
+            raise
+        finally:
+            if size >= _LARGE_REQUEST:
+                note = self._note_timeout if timed_out else self._note_answer
+                note(size, began)
+
+    def _note_timeout(self, size: int, began: float) -> None:
+        if self._timeouts == 0:
+            self._stalled_since, self._stalled_size = began, size
+        self._timeouts += 1
+        now = time.monotonic()
+        if now - self._stalled_since >= _SLOW_AFTER:
+            self._allowance = min(self._timeouts * _ALLOWANCE_STEP, _MAX_ALLOWANCE)
+            self._slow_until = now + _ALLOWANCE_LASTS
+
+    def _note_answer(self, size: int, began: float) -> None:
+        if self._timeouts and size < self._stalled_size / 2:
+            return  # it says little about much larger requests
+        self._timeouts = 0
+        now = time.monotonic()
+        if now - began < _QUICK_TRY:
+            self._slow_until = -math.inf
+        elif now - began > _SLOW_TRY and began < self._slow_until:
+            self._slow_until = now + _ALLOWANCE_LASTS
