@@ -9,6 +9,7 @@ import { Nodes } from "../dist/wire/nodes.js";
 import { PollChannel } from "../dist/worker/channel.js";
 import { Connection } from "../dist/worker/connection.js";
 import { Outbox } from "../dist/worker/outbox.js";
+import { ProxyPause } from "../dist/worker/proxy-pause.js";
 import { gate } from "./cluster.mjs";
 
 const proxied = [200, '{"proxied":true}'];
@@ -91,6 +92,43 @@ for (const { name, response, heartbeat, pauses } of outages) {
     connect(nodes, undefined, heartbeat);
     await done;
     assert.deepEqual(clock.pauses, pauses);
+  });
+}
+
+test("reconnection is slowest if its own retries have exceeded the limit", (t) => {
+  const clock = mockClock(t);
+  const pause = new ProxyPause();
+  const after = (proxyStatus, outage, at) => {
+    clock.ms = at;
+    return pause.after({ proxyStatus }, outage);
+  };
+  assert.equal(after(429, 1000, 1000), 300);
+  assert.equal(after(502, 2000, 2000), 300);
+  assert.equal(after(429, 3000, 3000), 2000);
+  assert.equal(after(429, 0, 8000), 2000); // after a welcome
+  assert.equal(after(429, 0, 14_000), 0);
+  assert.equal(after(429, 1000, 60_000), 300);
+});
+
+for (const backends of [2, 3, 4]) {
+  test(`a report passes round robin over ${backends} backends of which one is down`, async (t) => {
+    mockClock(t);
+    t.mock.timers.enable({ apis: ["setInterval"] }); // heartbeats would keep the process alive
+    const ended = gate();
+    let requests = 0;
+    let delivered = false;
+    const nodes = await serve(t, (method, body) => {
+      if (method === "Work") return [411];
+      if (++requests > 100) return ended.open();
+      if (requests % backends === 0) return [502];
+      if (method === "ClusterStatus") return proxied;
+      if (method === "PollWork") return PollWorkRequest.decode(body).resumeOnly ? undefined : [200, welcome];
+      delivered = true;
+      return ended.open();
+    });
+    connect(nodes, { reports: [report] });
+    await ended;
+    assert.ok(delivered);
   });
 }
 

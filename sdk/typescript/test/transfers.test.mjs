@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { FanfoldError } from "../dist/errors.js";
 import { PutChunkRequest } from "../dist/wire/messages.js";
 import { Nodes } from "../dist/wire/nodes.js";
+import { PollChannel } from "../dist/worker/channel.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { Shared } from "../dist/worker/protocol.js";
 import { Session } from "../dist/worker/session.js";
@@ -40,6 +41,45 @@ for (const [outage, warnedAt] of [[10, []], [100, [16, 76]]]) {
     assert.deepEqual(chunks, [0, ...Array(outage + 1).fill(1)]);
   });
 }
+
+test("an upload gets more time while the link is slow", async (t) => {
+  let ms = 0;
+  let needs = 45_000;
+  t.mock.method(process, "uptime", () => ms / 1000);
+  const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  const timeouts = [];
+  nodes.backOff = async () => {};
+  nodes.post = async (_node, _method, _request, timeout) => {
+    timeouts.push(timeout / 1000);
+    ms += Math.min(timeout, needs);
+    if (timeout < needs && timeouts.length < 20) throw new FanfoldError("OUTCOME_UNKNOWN", "no response");
+  };
+  const upload = () => new Promise((resolve) => {
+    new Outbox(nodes, () => {}, resolve).report({ fence: "F", task: "T", job: "J" }, "1".repeat(500_000));
+  });
+  await upload();
+  needs = 1;
+  await upload();
+  assert.deepEqual(timeouts, [5, 2, 2, 2, 40, 50, 50, 50, 5]);
+});
+
+test("a large report of a polling worker gets more time while the link is slow", async (t) => {
+  let ms = 0;
+  t.mock.method(process, "uptime", () => ms / 1000);
+  const intervals = t.mock.method(globalThis, "setInterval", () => undefined);
+  const silence = () => intervals.mock.calls.at(-1).arguments[1];
+  const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  nodes.request = () => ({ end() {} });
+  nodes.response = async () => {
+    ms += silence();
+    throw new Error("a new link has replaced this one");
+  };
+  const channel = new PollChannel({ nodes, key: 1n }, nodes.pick(), {}, () => {});
+  channel.answered = true;
+  const reports = [{ fence: "F", task: "T", result: { inline: "1".repeat(200_000) } }];
+  for (let i = 0; i < 4; i++) await assert.rejects(channel.send({ reports }));
+  assert.equal(silence(), 30_000);
+});
 
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {
   test(`a download that fails for ${outage} s warns ${warnedAt.length} times`, async (t) => {

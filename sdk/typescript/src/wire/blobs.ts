@@ -20,9 +20,10 @@ export async function upload(
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
     const attempt = (node: string, timeout: number): Promise<Buffer> => {
-      const put = (): Promise<Buffer> => nodes.post(node, "PutChunk", request, timeout);
+      const put = (limit: number): Promise<Buffer> => nodes.post(node, "PutChunk", request, limit);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
-      return result ? nodes.bodyLimit.confirm(request.length, put) : put();
+      if (!result) return put(timeout);
+      return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, timeout, put));
     };
     await nodes.retry(deadline(), false, attempt, onRetry);
     sums.update(createHash("sha256").update(data).digest());

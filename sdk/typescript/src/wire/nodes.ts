@@ -8,6 +8,7 @@ import { FanfoldError } from "../errors";
 import { BodyLimit } from "./body-limit";
 import { asFanfoldError, isFromProxy, isNodeError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
+import { Uplink } from "./uplink";
 
 export const service = "/fanfold.v1.Fanfold/";
 
@@ -53,6 +54,7 @@ export class Nodes {
   hasSession = false;
   readonly namespace: string;
   readonly bodyLimit = new BodyLimit();
+  readonly uplink = new Uplink();
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;

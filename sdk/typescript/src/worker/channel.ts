@@ -2,7 +2,7 @@
 // because the leader would take that for the death of the process.
 import { now } from "../duration";
 import { isOverBodyLimit } from "../wire/body-limit";
-import { readBody } from "../wire/connect";
+import { asFanfoldError, readBody } from "../wire/connect";
 import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
@@ -10,6 +10,8 @@ import type { Session } from "./session";
 
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
 const pollGrace = 2000;
+const usualSilence = pollWait + pollGrace;
+const backendDown = [502, 503]; // after a 504, a repeat would often double the logs
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -68,7 +70,7 @@ export class PollChannel implements Channel {
     const sent = now();
     let response: WorkResponse;
     try {
-      response = await this.#call("PollWork", request);
+      response = await this.#call("PollWork", request, usualSilence);
     } catch (error) {
       if (this.#finished) return undefined;
       throw error;
@@ -83,7 +85,7 @@ export class PollChannel implements Channel {
   async send(work: WorkRequest): Promise<void> {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
-    const call = (): Promise<WorkResponse> => this.#call("SendWork", request);
+    const call = (): Promise<WorkResponse> => this.#sendWork(request);
     const reports = work.reports ?? [];
     let response: WorkResponse;
     try {
@@ -96,6 +98,21 @@ export class PollChannel implements Channel {
     if (work.goodbye) this.close();
   }
 
+  /**
+   * Repeats a request once if a backend is down. After a new hello, a proxy that takes turns could send it
+   * to the same backend every time.
+   */
+  async #sendWork(request: Buffer): Promise<WorkResponse> {
+    const { uplink } = this.session.nodes;
+    const send = (silence: number): Promise<WorkResponse> => this.#call("SendWork", request, silence);
+    try {
+      return await uplink.measure(request.length, usualSilence, send);
+    } catch (error) {
+      if (!backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
+    }
+    return uplink.measure(request.length, usualSilence, send);
+  }
+
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
   async #sendInParts({ logs = [], progress = [], reports = [], ...rest }: WorkRequest): Promise<void> {
     const logHalf = Math.ceil(logs.length / 2);
@@ -104,11 +121,12 @@ export class PollChannel implements Channel {
     await this.send({ ...rest, logs: logs.slice(logHalf), reports: reports.slice(half) });
   }
 
-  async #call(method: string, body: Buffer): Promise<WorkResponse> {
+  /** After `silence` ms without a response, the link is in doubt. */
+  async #call(method: string, body: Buffer, silence: number): Promise<WorkResponse> {
     if (this.#finished) throw new Error("the channel is closed");
     const { nodes } = this.session;
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
-    const timer = this.answered ? setInterval(this.onSilence, pollWait + pollGrace) : undefined;
+    const timer = this.answered ? setInterval(this.onSilence, silence) : undefined;
     this.#open.add(request);
     try {
       return WorkResponse.decode(await readBody(await nodes.response(this.node, request.end(body)), () => timer?.refresh()));

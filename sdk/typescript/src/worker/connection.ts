@@ -8,8 +8,9 @@ import { FanfoldError } from "../errors";
 import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, isTransient } from "../wire/connect";
 import type { WorkRequest, WorkResponse } from "../wire/messages";
-import { type Nodes, tryTimeout } from "../wire/nodes";
+import { type Nodes, type Route, tryTimeout } from "../wire/nodes";
 import { type Channel, PollChannel, StreamChannel } from "./channel";
+import { ProxyPause } from "./proxy-pause";
 import type { Listener, Session } from "./session";
 
 const maxUnanswered = 3;
@@ -21,17 +22,6 @@ const rejectionPause = 1000;
 const goodbyeTimeout = 2000; // without an answer, the session ends by its TTL
 const bodyLimitPause = 1000;
 const bodyLimitWarnEvery = 30_000;
-
-/**
- * Returns what to add to the pause after a failed try, `outage` ms into an outage. A proxy's rate
- * limit may count the requests that it denies, so fast retries would keep it exceeded forever. The
- * pause stays short while the lease can be saved: a proxied worker has only 10 s to reconnect.
- */
-function proxyPause({ proxyStatus }: FanfoldError, outage: number): number {
-  if (proxyStatus === undefined || ![429, 502, 503, 504].includes(proxyStatus)) return 0;
-  if (proxyStatus === 429 && outage >= 15_000) return 3000;
-  return outage >= 500 ? 300 : 0; // the errors of one bad backend add no pause
-}
 
 /** A channel from its hello on. */
 class Link {
@@ -63,6 +53,7 @@ export class Connection implements Listener {
   #joining: Promise<unknown> | undefined;
   /** When each proxy was last seen to hold a stream back. */
   readonly #buffering = new Map<string, number>();
+  readonly #proxyPause = new ProxyPause();
   #changed = (): void => {};
   #finish = (): void => {};
   #flush: "soon" | "later" | undefined;
@@ -84,6 +75,9 @@ export class Connection implements Listener {
   async #keepConnected(): Promise<never> {
     const { nodes } = this;
     let outageStart = now();
+    let route: Route = { node: "", proxied: false };
+    let refused = false; // a proxy has answered the last request itself
+    let lost: Link | undefined;
     for (let tries = 0, warnAt = now() + outageWarning; ; ) {
       const link = this.#link;
       const trusted = link !== undefined && !link.error && !link.doubted;
@@ -95,14 +89,24 @@ export class Connection implements Listener {
         if (link.error || link.doubted) nodes.leave(link.node);
         continue;
       }
-      let route = { node: nodes.pick(), proxied: false };
+      if (link?.error && link !== lost) {
+        lost = link;
+        refused = link.error.proxyStatus !== undefined;
+        await this.#spareProxy(link.error, 0);
+      }
       try {
-        route = await nodes.survey(route.node, directWait, tries);
+        // A survey would take the request for which a rate limit has room, or the turn of a good backend.
+        if (!refused || !route.proxied || route.node !== nodes.pick()) {
+          route = { node: nodes.pick(), proxied: false };
+          route = await nodes.survey(route.node, directWait, tries);
+        }
         if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
+        refused = false;
         outageStart = now(); // the welcome has renewed the lease, even if the link ends at once
         await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
         const error = asFanfoldError(thrown);
+        refused = error.proxyStatus !== undefined;
         // STALE: the session has expired, and the next hello opens another. HTTP: a proxy has answered.
         const passes = isTransient(error.code) || error.code === "STALE" || (link && ["HTTP", "INTERNAL"].includes(error.code));
         if (!passes) {
@@ -116,12 +120,17 @@ export class Connection implements Listener {
           this.session.post(["warn", `the worker cannot reach a leader, and keeps trying: ${error.message}`]);
           warnAt = now() + 60_000;
         }
-        // A cluster that returns from an outage renews the lease, which may be short.
-        const extraPause = Math.min(proxyPause(error, now() - outageStart), this.session.heartbeatInterval);
+        const outage = now() - outageStart;
         await nodes.backOff(route.node, error, tries++);
-        if (extraPause > 0) await sleep(extraPause);
+        await this.#spareProxy(error, outage);
       }
     }
+  }
+
+  /** The pause is at most a heartbeat interval: a cluster that returns from an outage renews the lease. */
+  async #spareProxy(error: FanfoldError, outage: number): Promise<void> {
+    const pause = Math.min(this.#proxyPause.after(error, outage), this.session.heartbeatInterval);
+    if (pause > 0) await sleep(pause);
   }
 
   /** Sends a hello. If the leader welcomes it, its link replaces all others. */
