@@ -4,6 +4,8 @@
 #nullable enable
 
 using System;
+using System.Buffers.Binary;
+using System.Buffers.Text;
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Collections.Generic;
@@ -13,6 +15,7 @@ using System.Net.Http;
 using System.Net.Security;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
 using System.Text.Json.Serialization;
@@ -566,7 +569,7 @@ internal sealed class Connection : IDisposable
 
     internal async Task<JsonElement> SendBodyAsync(
         string path, byte[]? body, TimeSpan retryFor, CancellationToken cancel, bool blocking = false,
-        Func<Task>? beforeRetry = null)
+        Func<Task>? beforeRetry = null, Uplink? uplink = null, string? chunkOf = null)
     {
         var began = Environment.TickCount64;
         var unknown = false;
@@ -575,7 +578,7 @@ internal sealed class Connection : IDisposable
             var node = Volatile.Read(ref current);
             try
             {
-                var response = await TryAsync(nodes[node] + path, body, blocking, cancel);
+                var response = await TryAsync(nodes[node] + path, body, blocking, uplink, chunkOf, cancel);
                 Reached = true;
                 return response;
             }
@@ -611,6 +614,7 @@ internal sealed class Connection : IDisposable
             ResponseDrainTimeout = TimeSpan.Zero, // disposing an unread response closes its connection
             SslOptions = tls,
         });
+        client.Timeout = Timeout.InfiniteTimeSpan; // each try has its own
         if (token is not null) client.DefaultRequestHeaders.Authorization = new("Bearer", token);
         return client;
     }
@@ -624,12 +628,17 @@ internal sealed class Connection : IDisposable
         return body.ToArray();
     }
 
-    private async Task<JsonElement> TryAsync(string url, byte[]? body, bool blocking, CancellationToken cancel)
+    // chunkOf is the namespace of a chunk, whose request has no field for it.
+    private async Task<JsonElement> TryAsync(
+        string url, byte[]? body, bool blocking, Uplink? uplink, string? chunkOf, CancellationToken cancel)
     {
+        var began = Environment.TickCount64;
+        var size = body?.Length ?? 0;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        limit.CancelAfter(5000 + (body?.Length ?? 0) / 1000);
+        limit.CancelAfter(5000 + size / 1000 + (uplink?.AllowanceMs(size) ?? 0));
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
+        if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
         try
         {
             using var response = blocking
@@ -646,6 +655,10 @@ internal sealed class Connection : IDisposable
         catch (Exception e) when (e is HttpRequestException or IOException or JsonException or OperationCanceledException && !cancel.IsCancellationRequested)
         {
             throw new FanfoldException("OUTCOME_UNKNOWN", $"{url}: {e.GetBaseException().Message}", e);
+        }
+        finally
+        {
+            uplink?.Note(size, began, timedOut: limit.IsCancellationRequested);
         }
     }
 
@@ -727,6 +740,130 @@ internal sealed class RetryPace
         if (!wasEarned && Volatile.Read(ref pauseMs) < MaxPauseMs) Interlocked.Add(ref pauseMs, PauseStepMs);
         lock (waiting) waiting.Dequeue().SetResult();
         turn.Release();
+    }
+}
+
+// What a worker has learned about the time that its large requests need. The timeout of a try is short,
+// so that a frozen node holds up no result. But on a slow uplink, or one that many uploads share, every
+// try of a large request would time out. So once such requests have done nothing else for a while, they
+// get more time, for as long as they need it.
+internal sealed class Uplink(Func<long> clock)
+{
+    private const int LargeRequest = 32 << 10;
+    private const int SlowAfterMs = 10_000; // outlasts a failover
+    // The kernel goes on sending what an abandoned try has written, so each one delays the next.
+    private const int AllowanceStepMs = 10_000;
+    private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
+    private const int QuickTryMs = 250; // ends the allowance
+    private const int SlowTryMs = 2000; // renews it
+    private const int AllowanceLastsMs = 60_000;
+    private readonly Lock guard = new();
+    private long timeouts; // in a row
+    private long stalledSince; // when the first of them began
+    private int stalledSize;
+    private int allowanceMs;
+    private long slowUntil = long.MinValue;
+
+    // Returns what to add to the timeout of a try.
+    internal int AllowanceMs(int size)
+    {
+        lock (guard) return size < LargeRequest || clock() > slowUntil ? 0 : allowanceMs;
+    }
+
+    // Records that a try has just ended.
+    internal void Note(int size, long began, bool timedOut)
+    {
+        if (size < LargeRequest) return;
+        lock (guard)
+        {
+            if (timedOut) NoteTimeout(size, began);
+            else NoteAnswer(size, began);
+        }
+    }
+
+    private void NoteTimeout(int size, long began)
+    {
+        if (timeouts == 0) (stalledSince, stalledSize) = (began, size);
+        timeouts++;
+        if (clock() - stalledSince < SlowAfterMs) return;
+        allowanceMs = (int)Math.Min(timeouts * AllowanceStepMs, MaxAllowanceMs);
+        slowUntil = clock() + AllowanceLastsMs;
+    }
+
+    private void NoteAnswer(int size, long began)
+    {
+        if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
+        timeouts = 0;
+        var took = clock() - began;
+        if (took < QuickTryMs) slowUntil = long.MinValue;
+        else if (took > SlowTryMs && began < slowUntil) slowUntil = clock() + AllowanceLastsMs;
+    }
+}
+
+// The requests that report a result in chunks, through the full API (docs/formats.md).
+internal sealed class ChunkedReport(string session, string space, byte[] lease, byte[] result)
+{
+    private const int ChunkBytes = 256 << 10;
+    private const int MaxResultBytes = 64 << 20;
+    private const int LeaseBytes = 40;
+    private const string Service = "/fanfold.v1.Fanfold/";
+    private readonly byte[] blob = RandomNumberGenerator.GetBytes(16);
+    private readonly List<byte[]> sums = []; // of the chunks that are stored
+    private bool repeated;
+
+    // Returns null unless chunks could deliver the result.
+    internal static ChunkedReport? Of(string session, string space, string lease, JsonElement result)
+    {
+        var encoded = Connection.Encode(result);
+        if (encoded.Length is <= ChunkBytes or > MaxResultBytes) return null;
+        if (!Base64Url.IsValid(lease, out var length) || length != LeaseBytes) return null;
+        return new(session, space, Base64Url.DecodeFromChars(lease), encoded);
+    }
+
+    // Makes the next request, and returns whether the report is answered. After an error, the next call
+    // repeats the request.
+    internal async Task<bool> AdvanceAsync(Func<string, byte[], Task<JsonElement>> send)
+    {
+        var offset = sums.Count * ChunkBytes;
+        if (offset >= result.Length) return IsAnswered(await send(Service + "SendWork", EncodeReport()));
+        var data = result[offset..Math.Min(offset + ChunkBytes, result.Length)];
+        var request = Connection.Encode(new { blob, index = sums.Count, data, result = true });
+        if (Connection.Member(await send(Service + "PutChunk", request), "index") is null) throw NotFromNode();
+        sums.Add(SHA256.HashData(data));
+        return false;
+    }
+
+    private static FanfoldException NotFromNode() => new("HTTP", "the response is not from a node") { Status = 200 };
+
+    private byte[] EncodeReport()
+    {
+        var step = BinaryPrimitives.ReadUInt32BigEndian(lease.AsSpan(16));
+        var shard = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(20));
+        var index = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(28));
+        var pos = BinaryPrimitives.ReadUInt32BigEndian(lease.AsSpan(36));
+        var sha256 = SHA256.HashData([.. sums.SelectMany(sum => sum)]);
+        var report = new
+        {
+            fence = new { index, pos },
+            task = new { job = lease[..16], step, shard },
+            result = new { blob = new { id = blob, size = result.Length, sha256 } },
+        };
+        return Connection.Encode(new { session, Namespace = space, work = new { reports = new[] { report } } });
+    }
+
+    private bool IsAnswered(JsonElement response)
+    {
+        if (Connection.Member(response, "acks") is not { ValueKind: JsonValueKind.Array } acks) throw NotFromNode();
+        var ack = acks.EnumerateArray().FirstOrDefault();
+        var code = Connection.Member(ack, "code")?.ToString() ?? "";
+        var accepted = Connection.Member(ack, "accepted") is { ValueKind: JsonValueKind.True };
+        if (accepted || code is "STALE" or "CANCELED") return true;
+        if (code == "NOT_FOUND" && !repeated) // the cluster keeps chunks for an hour
+        {
+            repeated = true;
+            sums.Clear();
+        }
+        throw new FanfoldException(code, Connection.Member(ack, "message")?.ToString() ?? code);
     }
 }
 
@@ -890,6 +1027,10 @@ internal sealed class Worker(
     // After an empty request was rejected, no content is blamed for this long. No further one is sent
     // either, so that the report gets the turn of each backend.
     private const int UnreliableMs = 5000;
+    // Chunks are not tried for this long after they were refused, also because of the errors.
+    private const int ChunksRefusedMs = 60_000;
+    // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
+    private const int OvertimeMs = 7000;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -902,6 +1043,9 @@ internal sealed class Worker(
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly RetryPace pace = new();
     private readonly BodyLimit bodyLimit = new();
+    private readonly Uplink uplink = new(() => Now);
+    private readonly SemaphoreSlim chunkTurn = new(1);
+    private long chunksRefusedUntil;
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
@@ -1116,6 +1260,7 @@ internal sealed class Worker(
     {
         var job = of.Context;
         var error = await bodyLimit.UploadAsync(job, () => PostAsync(of, [report]));
+        if (BodyLimit.IsExceeded(error) && await DeliverInChunksAsync(of, report)) return (null, false);
         if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
@@ -1130,6 +1275,69 @@ internal sealed class Worker(
             (_, _, error) = await PostAsync(of, [report]);
         }
         return (error, IsSuspect(job, error) && !IsUnreliable);
+    }
+
+    // Delivers a result that a proxy has rejected as too large, and returns whether a node has answered.
+    // Such results take turns, so that their retries do not add up to exceed a proxy's rate limit.
+    private async Task<bool> DeliverInChunksAsync(Running of, object report)
+    {
+        if (report is not Success success) return false;
+        if (ChunkedReport.Of(of.Session, options.Namespace, success.Lease, success.Result) is not { } chunked)
+        {
+            return false;
+        }
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token);
+        var left = Math.Max(of.Deadline - Now, -OvertimeMs);
+        if (left < int.MaxValue - OvertimeMs) limit.CancelAfter((int)left + OvertimeMs);
+        try
+        {
+            await chunkTurn.WaitAsync(limit.Token);
+            try
+            {
+                return Now >= chunksRefusedUntil && await SendChunksAsync(of, chunked, limit.Token);
+            }
+            finally
+            {
+                chunkTurn.Release();
+            }
+        }
+        catch (OperationCanceledException)
+        {
+            return false;
+        }
+    }
+
+    // An error is final if it comes several times both before and after an empty report has passed.
+    private async Task<bool> SendChunksAsync(Running of, ChunkedReport chunked, CancellationToken cancel)
+    {
+        Task<JsonElement> Send(string path, byte[] body) =>
+            nodes.SendBodyAsync(path, body, TimeSpan.Zero, cancel, uplink: uplink, chunkOf: options.Namespace);
+        for (var failures = 0; ;)
+        {
+            try
+            {
+                if (await chunked.AdvanceAsync(Send)) return true;
+                failures = 0;
+            }
+            catch (FanfoldException thrown)
+            {
+                var e = thrown.InnerException as FanfoldException ?? thrown;
+                if (e is { Code: "STALE", FromProxy: false }) return true;
+                var isOutage = e is { Transient: true, Status: 0 or 429 or 503 };
+                if (!isOutage && failures == Confirmations) isOutage = await PostAsync(of, []) is { Error: not null };
+                failures = isOutage ? 0 : failures + 1;
+                if (BodyLimit.IsExceeded(e) || failures > 2 * Confirmations + 1)
+                {
+                    if (e is { Transient: false, Status: not 0 }) chunksRefusedUntil = Now + ChunksRefusedMs;
+                    logger.LogWarning(
+                        "The result of job {Job} cannot be sent in chunks either: {Reason}", of.Task.Job, e.Message);
+                    return false;
+                }
+                if (isOutage) WarnOfUnsentReport(of.Task, e);
+                await Task.Delay(ConfirmationPauseMs, cancel);
+                await pace.WaitAsync(of.Retries++, cancel);
+            }
+        }
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
@@ -1165,7 +1373,7 @@ internal sealed class Worker(
             body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
             var response = await nodes.SendBodyAsync(
                 "/v1/worker/report", body, QuietRetries, ended.Token,
-                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token));
+                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), uplink: uplink);
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
                 var error = new FanfoldException("HTTP", "the response is not from a node") { Status = 200 };

@@ -121,6 +121,57 @@ internal static class WorkerTests
         }
     }
 
+    public static async Task AResultAboveTheBodyLimitPassesInChunks(App app)
+    {
+        Queue<int?> hiccups = new([404, 200, 502, null, 403]);
+        int? Reject(string body) =>
+            body.Length > 500_000 ? 413 : body.Contains("\"blob\"") && hiccups.TryDequeue(out var next) ? next : null;
+        await using var proxy = await StartProxy(app, Reject);
+        var text = string.Concat(Enumerable.Range(0, 150_000));
+        var runs = 0;
+        var type = app.Handle(new JobType<int>("text"), _ => ++runs + text);
+        await app.StartAsync();
+        Check.Equal(true, await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 0)) == 1 + text);
+    }
+
+    public static async Task AResultFailsIfItsChunksAreRejectedToo(App app)
+    {
+        var chunks = 0;
+        await using var proxy = await StartProxy(app, body =>
+        {
+            if (body.Contains("\"blob\"")) chunks++;
+            return body.Length > 100_000 ? 413 : null;
+        });
+        var type = app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 300_000)));
+        await Check.Fails("JOB_FAILED", app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 300_000)));
+        Check.Equal(1, chunks); // a proxy may block a client that causes many errors
+    }
+
+    public static Task LargeRequestsGetMoreTimeWhileTheLinkIsSlow(App _)
+    {
+        const int Size = 300_000;
+        long now = 0;
+        var uplink = new Uplink(() => now);
+        List<int> allowances = [];
+        bool Try(int needsMs)
+        {
+            var began = now;
+            allowances.Add(uplink.AllowanceMs(Size));
+            var timeout = 5000 + allowances[^1];
+            now += Math.Min(needsMs, timeout);
+            uplink.Note(Size, began, timedOut: needsMs > timeout);
+            return needsMs <= timeout || allowances.Count > 20;
+        }
+        foreach (var needsMs in (int[])[30_000, 30_000, 0, 0])
+        {
+            while (!Try(needsMs)) { }
+        }
+        Check.Equal([0, 0, 20_000, 30_000, 30_000, 30_000, 0], allowances);
+        return Task.CompletedTask;
+    }
+
     // A proxy may block a client that causes many errors, and the client's other jobs then run again.
     public static async Task ReportsFindALoweredBodyLimitTogether(App app)
     {
@@ -213,16 +264,19 @@ internal static class WorkerTests
         {
             const string Json = "application/json";
             var body = await new StreamReader(request.Body).ReadToEndAsync();
-            var rejection = path.EndsWith("report") ? reject(body) : null;
+            var rejection = path.EndsWith("report") || path.EndsWith("PutChunk") ? reject(body) : null;
             if (path.EndsWith("poll")) rejection = rejectPoll?.Invoke();
             if (rejection is { } status)
             {
                 var code = status switch { 403 => "FORBIDDEN", 409 => "STALE", 503 => "NO_LEADER", _ => "NO_ROUTE" };
                 return Results.Text(status == 413 ? "[]" : $$"""{"code": "{{code}}"}""", Json, null, status);
             }
+            using var content = new StringContent(body, null, Json);
+            const string Space = "X-Fanfold-Namespace";
+            if (request.Headers[Space] is [{ } space]) content.Headers.Add(Space, space);
             using var response = request.Method == "GET"
                 ? await node.GetAsync(path + request.QueryString)
-                : await node.PostAsync(path, new StringContent(body, null, Json));
+                : await node.PostAsync(path, content);
             return Results.Text(await response.Content.ReadAsStringAsync(), Json, null, (int)response.StatusCode);
         });
         await proxy.StartAsync();

@@ -162,6 +162,50 @@ class WorkerTest < FanfoldTest
     end
   end
 
+  def test_a_result_above_the_body_limit_passes_in_chunks
+    use_own_namespace
+    text = "é" * 400_000 # some chunks end inside a character
+    hiccups = [404, 200, 502, nil, 403]
+    runs = 0
+    behind_proxy(->(body) { body.size > 500_000 ? 413 : (hiccups.shift if body.include?('"blob"')) }) do |via|
+      with_worker({ "t" => ->(*) { "#{runs += 1}#{text}" } }, via:) do
+        assert_equal "1#{text}", client.result(client.submit("t", nil))
+      end
+    end
+  end
+
+  def test_a_result_fails_if_its_chunks_are_rejected_too
+    use_own_namespace
+    chunks = 0
+    reject = lambda do |body|
+      chunks += 1 if body.include?('"blob"')
+      413 if body.size > 100_000
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { "x" * 300_000 } }, via:) do
+        2.times { assert_match "HTTP 413", exhaust(client.submit("t", nil)).message }
+      end
+    end
+    assert_equal 1, chunks # a proxy may block a client that causes many errors
+  end
+
+  def test_large_requests_get_more_time_while_the_link_is_slow
+    uplink = Fanfold.const_get(:Uplink).new
+    now = 0
+    waits = []
+    try = lambda do |needs|
+      uplink.measure(300_000) do |wait|
+        waits << wait
+        now += [needs, 4 + wait].min
+        raise Fanfold::Error.new("OUTCOME_UNKNOWN", "slow"), cause: Net::ReadTimeout.new if needs > 4 + wait
+      end
+    rescue Fanfold::Error
+      retry if waits.size < 20
+    end
+    Fanfold.stub(:now, -> { now }) { [40, 40, 0, 0].each(&try) }
+    assert_equal [0, 0, 0, 30, 40, 40, 40, 0], waits
+  end
+
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.
   def test_reports_find_a_lowered_body_limit_together
     limit = Fanfold.const_get(:BodyLimit).new

@@ -36,7 +36,9 @@ module Fanfold
       @namespace = JSON.generate(namespace)
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
-      @uplink = Mutex.new
+      @large_request = Mutex.new
+      @uplink = Uplink.new
+      @chunks = ChunkSender.new(namespace, request: method(:request), probe: method(:probe), warn: method(:warn_of))
       @turn = Mutex.new
       @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
@@ -87,7 +89,7 @@ module Fanfold
     def deliver_together(session, entries)
       reports = entries.map(&:report)
       # Later reports must not wait here for the upload of a rejected one.
-      return false if @uplink.locked? && reports.sum(&:bytesize) > BATCH_BYTES
+      return false if @large_request.locked? && reports.sum(&:bytesize) > BATCH_BYTES
 
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
         entries.first.too_large = error if error.status == 413 && entries.one?
@@ -118,6 +120,8 @@ module Fanfold
         error = @body_limit.upload(attempt, report.bytesize, round == 1 ? too_large : nil) do
           round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
         end
+        break if error&.status == 413 && @chunks.deliver(attempt, report)
+
         error, blamed = confirm(attempt, report, error)
         break if !error || (blamed && replace(attempt, report, error))
 
@@ -215,7 +219,7 @@ module Fanfold
 
     # Large requests take turns, because the timeout of each assumes that it has the link to itself.
     def limited(bytes, &)
-      return @uplink.synchronize(&) if bytes > BATCH_BYTES
+      return @large_request.synchronize(&) if bytes > BATCH_BYTES
 
       entered = @requests.push(nil)
       yield
@@ -226,11 +230,18 @@ module Fanfold
     # Makes one try, and returns whether the cluster has accepted all the reports.
     def accepted?(session, reports)
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
-      _, response = limited(body.bytesize) { @connection.request("/v1/worker/report", body) }
+      response = request("/v1/worker/report", body)
       Connection.expect_from_node(response, "rejected")
       @body_limit.passed(reports.sum(&:bytesize))
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
       response["rejected"].empty?
+    end
+
+    # Makes one try, and returns the response.
+    def request(path, body, headers = {})
+      limited(body.bytesize) do
+        @uplink.measure(body.bytesize) { |wait| @connection.request(path, body, wait:, headers:).last }
+      end
     rescue Error => e
       pause_in_outage(e)
       raise
