@@ -800,7 +800,8 @@ internal sealed class Uplink(Func<long> clock)
     }
 }
 
-// The requests that report a result in chunks, through the full API (docs/formats.md).
+// The requests that report a result in chunks, through the full API. That needs the fields of the lease,
+// whose encoding is in cluster/internal/httpapi/lease.go.
 internal sealed class ChunkedReport(string session, string space, byte[] lease, byte[] result)
 {
     private const int ChunkBytes = 256 << 10;

@@ -1,7 +1,8 @@
 # frozen_string_literal: true
 
 module Fanfold
-  # The requests that report a result in chunks, through the full API (docs/formats.md).
+  # The requests that report a result in chunks, through the full API. That needs the fields of the
+  # lease, whose encoding is in cluster/internal/httpapi/lease.go.
   class ChunkedReport
     CHUNK_BYTES = 256 << 10
     MAX_RESULT_BYTES = 64 << 20
