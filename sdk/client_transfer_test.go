@@ -58,7 +58,7 @@ func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
 		const perChunk = 45 * time.Second // longer than the default timeout of a call
 		var tries atomic.Int64
 		l.node.transfer = func() error {
-			if tries.Add(1) > 10 {
+			if tries.Add(1) > 20 {
 				t.Error("the tries keep timing out")
 				return nil
 			}

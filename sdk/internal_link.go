@@ -95,7 +95,7 @@ func (linkedClients) Submit(ctx context.Context, c *Client, jobs []*apiv1.Job) [
 	var all []*submission
 	var positions []int
 	for i, job := range jobs {
-		input, err := c.value(ctx, job.GetInput().GetInline(), false)
+		input, err := c.value(ctx, job.GetInput().GetInline())
 		outcomes[i].Err = cmp.Or(err, ctx.Err())
 		if outcomes[i].Err != nil {
 			continue

@@ -302,7 +302,7 @@ func (c *Client) changeInput(ctx context.Context, id, step string, v any) error 
 	if err != nil {
 		return fmt.Errorf("sdk: change the input of job %s: %w: %w", id, ErrInvalid, err)
 	}
-	value, err := c.value(ctx, doc, false)
+	value, err := c.value(ctx, doc)
 	if err != nil {
 		return fmt.Errorf("sdk: change the input of job %s: %w", id, err)
 	}

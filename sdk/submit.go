@@ -153,7 +153,7 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	var input *apiv1.Value
 	if s.deferred {
 		input = &apiv1.Value{Inline: doc}
-	} else if input, err = c.value(ctx, doc, false); errors.Is(err, ErrOutcomeUnknown) {
+	} else if input, err = c.value(ctx, doc); errors.Is(err, ErrOutcomeUnknown) {
 		return nil, fmt.Errorf("the job was not sent, so it is safe to submit again: %w", err)
 	} else if err != nil {
 		return nil, err

@@ -17,15 +17,16 @@ import (
 // cluster keeps the earlier chunks for an hour.
 const chunkTimeout = 30 * time.Minute
 
-// value returns a document in its API form: inline, or uploaded as a blob if it is large. result
-// marks it as a task's result.
-func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
-	return c.valueWhile(ctx, doc, result, func() bool { return false })
+// value returns a document in its API form: inline, or uploaded as a blob if it is large.
+func (c *Client) value(ctx context.Context, doc []byte) (*apiv1.Value, error) {
+	return c.valueWhile(ctx, doc, nil)
 }
 
-// valueWhile is like value, but keeps retrying a result's chunk while wanted returns true. To
-// start over instead would leave the earlier chunks on disks that may be nearly full.
-func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted func() bool) (*apiv1.Value, error) {
+// valueWhile is like value. With wanted, it uploads a task's result, and keeps retrying a chunk
+// while that returns true. To start over instead would leave the earlier chunks on disks that may
+// be nearly full.
+func (c *Client) valueWhile(ctx context.Context, doc []byte, wanted func() bool) (*apiv1.Value, error) {
+	result := wanted != nil
 	switch {
 	case len(doc) <= wire.MaxInline:
 		return &apiv1.Value{Inline: doc}, nil
@@ -33,7 +34,12 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, result bool, wanted
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it",
 			ErrTooLarge, len(doc), wire.MaxValue)
 	}
+	began := time.Now()
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
+		// On a slow link no chunk times out, but the rest could hold a canceled task's slot for long.
+		if result && time.Since(began) > defaultTimeout && c.router.IsUplinkSlow() && !wanted() {
+			return context.DeadlineExceeded
+		}
 		put := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
 		if result {
 			return c.putResultChunk(ctx, put, wanted)
@@ -92,9 +98,10 @@ func (s *session) keepUpload(a *attempt, result []byte) {
 // uploadAgain replaces a report whose upload has expired. The old one stays in reports meanwhile,
 // so that the attempt counts as held.
 func (s *session) uploadAgain(old *apiv1.Report, result []byte) {
-	value, err := s.worker.client.value(s.life, result, true)
-	for errors.Is(err, context.DeadlineExceeded) && s.life.Err() == nil {
-		value, err = s.worker.client.value(s.life, result, true)
+	wanted := func() bool { return s.life.Err() == nil }
+	value, err := s.worker.client.valueWhile(s.life, result, wanted)
+	for errors.Is(err, context.DeadlineExceeded) && wanted() {
+		value, err = s.worker.client.valueWhile(s.life, result, wanted)
 	}
 	r := lostLease(old.Fence, old.Task)
 	if err == nil {

@@ -239,7 +239,7 @@ func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 	}
 	client := a.session.worker.client
 	for began := time.Now(); ; {
-		value, err := client.valueWhile(ctx, result, true, wanted)
+		value, err := client.valueWhile(ctx, result, wanted)
 		isHopeless := errors.Is(err, ErrTooLarge) || errors.Is(err, ErrClosed)
 		if err == nil || isHopeless || !wanted() {
 			return value, err

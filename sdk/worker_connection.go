@@ -186,6 +186,7 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 		return err
 	}
 	c.closeAll()
+	c.refusals.Welcomed()
 	s.welcome(l, first.Welcome, sent)
 	s.receive(first)
 	c.current, c.serving = l, true

@@ -11,11 +11,12 @@ const (
 	// The errors of one bad backend add no pause. It is short, because a proxied worker has just
 	// 10 s to reconnect, and other clients may be the ones that exceed the limit.
 	refusedAfter, refusedPause = 500 * time.Millisecond, 300 * time.Millisecond
-	// This soon after other errors, the workers' own retries have probably exceeded the limit.
-	selfInflictedWithin = 30 * time.Second
+	// If the first response 429 in a while follows this many other errors in one outage, the
+	// workers' own retries have exceeded the limit.
+	ownRetries, aWhile = 3, time.Minute
 	// They then send fewer requests than when they are connected. That outlasts a welcome, because
 	// the limit may have had room for just one request.
-	throttledPause, throttledFor = PollWait, 10 * time.Second
+	throttledPause, throttledFor = PollWait, 30 * time.Second
 	// If the cluster is running, a default lease has ended by then.
 	lockedOutAfter, lockedOutPause = 15 * time.Second, 3 * time.Second
 )
@@ -41,9 +42,13 @@ func (r *Router) ProxyStatus(base string) int {
 
 // Refusals spaces a worker's tries to reconnect through a proxy.
 type Refusals struct {
-	otherErrorAt   time.Time // of the last failed try without a response 429
+	otherErrors    int       // failed tries without a response 429, since the last welcome
+	limitedAt      time.Time // of the last response 429
 	throttledUntil time.Time
 }
+
+// Welcomed ends an outage.
+func (r *Refusals) Welcomed() { r.otherErrors = 0 }
 
 // Pause returns what to add to the pause after a failed try, when the outage has lasted this long.
 // proxyStatus is 0 unless a proxy has refused the try.
@@ -51,7 +56,7 @@ func (r *Refusals) Pause(proxyStatus int, outage time.Duration) time.Duration {
 	if proxyStatus == http.StatusTooManyRequests {
 		return r.pauseAtRateLimit(outage)
 	}
-	r.otherErrorAt = time.Now()
+	r.otherErrors++
 	isDown := proxyStatus >= http.StatusBadGateway && proxyStatus <= http.StatusGatewayTimeout
 	if isDown && outage >= refusedAfter {
 		return refusedPause
@@ -60,9 +65,10 @@ func (r *Refusals) Pause(proxyStatus int, outage time.Duration) time.Duration {
 }
 
 func (r *Refusals) pauseAtRateLimit(outage time.Duration) time.Duration {
-	if outage >= refusedAfter && time.Since(r.otherErrorAt) < selfInflictedWithin {
+	if r.otherErrors >= ownRetries && time.Since(r.limitedAt) > aWhile {
 		r.throttledUntil = time.Now().Add(throttledFor)
 	}
+	r.limitedAt = time.Now()
 	switch {
 	case outage >= lockedOutAfter:
 		return lockedOutPause

@@ -10,7 +10,8 @@ import (
 // have done nothing else for a while, they get more time, for as long as they need it.
 const (
 	largeRequest = 32 << 10
-	slowAfter    = 10 * time.Second // outlasts a failover
+	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
+	slowAfter, slowAfterTimeouts = 10 * time.Second, 8
 	// The kernel goes on sending what an abandoned try has written, so each one delays the next.
 	allowanceStep = 10 * time.Second
 	maxAllowance  = 2 * time.Minute // a node waits no longer for the body of a request
@@ -29,6 +30,9 @@ type uplink struct {
 	slowUntil    time.Time
 }
 
+// IsUplinkSlow reports whether large results currently get more time.
+func (r *Router) IsUplinkSlow() bool { return r.uplink.allowanceFor(largeRequest) > TryTimeout }
+
 // allowanceFor returns the least timeout for a try of about size bytes.
 func (u *uplink) allowanceFor(size int) time.Duration {
 	if size < largeRequest {
@@ -36,22 +40,29 @@ func (u *uplink) allowanceFor(size int) time.Duration {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if time.Now().After(u.slowUntil) {
-		return 0
+	switch {
+	case time.Now().Before(u.slowUntil):
+		return u.allowance
+	case u.timeouts >= slowAfterTimeouts: // short tries would only fill the link further
+		return TryTimeout
 	}
-	return u.allowance
+	return 0
 }
 
 // note records that a try of about size bytes has just ended.
 func (u *uplink) note(size int, began time.Time, timedOut bool) {
-	if size < largeRequest {
+	// A full link delays small requests too, but less.
+	if size < largeRequest && (!timedOut || time.Since(began) < slowTry) {
 		return
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if timedOut {
+	switch {
+	case size < largeRequest: // so a node is to blame, and not the link
+		u.timeouts = 0
+	case timedOut:
 		u.noteTimeout(size, began)
-	} else {
+	default:
 		u.noteAnswer(size, began)
 	}
 }
@@ -62,7 +73,7 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 		u.stalledSize = size
 	}
 	u.timeouts++
-	if time.Since(u.stalledSince) >= slowAfter {
+	if u.timeouts >= slowAfterTimeouts && time.Since(u.stalledSince) >= slowAfter {
 		u.allowance = min(time.Duration(u.timeouts)*allowanceStep, maxAllowance)
 		u.slowUntil = time.Now().Add(allowanceLasts)
 	}

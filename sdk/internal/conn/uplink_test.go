@@ -62,9 +62,17 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 		if got := link.allowanceFor(size); got != 0 {
 			t.Errorf("after single timeouts, the allowance is %v", got)
 		}
-		try(size, TryTimeout, true)
-		try(size/4, time.Second, false)
-		try(size, TryTimeout, true)
+		for range 2 * slowAfterTimeouts {
+			try(size, TryTimeout, true)
+			try(100, TryTimeout, true)
+		}
+		if got := link.allowanceFor(size); got != 0 {
+			t.Errorf("while small requests time out too, the allowance is %v", got)
+		}
+		for range slowAfterTimeouts {
+			try(size, TryTimeout, true)
+			try(size/4, time.Second, false)
+		}
 		if link.allowanceFor(size) == 0 {
 			t.Error("a smaller request has hidden the stall")
 		}
