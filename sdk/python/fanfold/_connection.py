@@ -201,6 +201,7 @@ class Connection(threading.Thread):
             self._proxy = proxy
             channel.silence(session.heartbeat + 3.0)
             self._tries, self._alone_since = 0, None
+            self._proxy_pause.welcomed()
             sender.start()
             while True:
                 with session.lock:

@@ -16,7 +16,7 @@ _WAIT = 2.0  # short, because a request that has reached a frozen node looks the
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
-_BACKEND_DOWN = (502, 503)  # after a 504, a repeat would often double the logs
+_BACKEND_DOWN = (502, 503, 504)
 
 
 class Polling:
@@ -65,7 +65,8 @@ class Polling:
         try:
             return self._call("SendWork", request, waits=False)
         except Refused as e:
-            if e.error._proxy_status not in _BACKEND_DOWN:
+            # The node may have got the request, and would store its logs twice.
+            if e.error._proxy_status not in _BACKEND_DOWN or request["work"].get("logs"):
                 raise
         return self._call("SendWork", request, waits=False)
 

@@ -181,7 +181,7 @@ class Runner:
             return RELEASE  # the task has caught its interruption, so its work is not finished
         warning = _UploadWarning(context.job)
         token = on_retry.set(warning.failed)
-        uploading = uploading_result.set(True)
+        uploading = uploading_result.set(lambda: stop.cause != "canceled")
         try:
             while True:
                 try:

@@ -9,13 +9,15 @@ import time
 from collections.abc import Iterator
 
 _LARGE_REQUEST = 32 << 10
-_SLOW_AFTER = 10.0  # outlasts a failover
+# A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
+_SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
 # The kernel goes on sending what an abandoned try has written, so each one delays the next.
 _ALLOWANCE_STEP = 10.0
 _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
 # A quick try ends the allowance, and a slow one renews it.
 _QUICK_TRY, _SLOW_TRY = 0.25, 2.0
 _ALLOWANCE_LASTS = 60.0
+_FULL_TRY = 5.0
 
 
 class Uplink:
@@ -36,9 +38,15 @@ class Uplink:
 
     def allowance(self, size: int) -> float:
         """The least timeout for a try of that many bytes."""
-        if size < _LARGE_REQUEST or time.monotonic() > self._slow_until:
+        if size < _LARGE_REQUEST:
             return 0.0
-        return self._allowance
+        if self.is_slow():
+            return self._allowance
+        # Short tries would only fill the link further.
+        return _FULL_TRY if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
+
+    def is_slow(self) -> bool:
+        return time.monotonic() < self._slow_until
 
     @contextlib.contextmanager
     def measure(self, size: int) -> Iterator[None]:
@@ -55,12 +63,17 @@ class Uplink:
                 note = self._note_timeout if timed_out else self._note_answer
                 note(size, began)
 
+    def timed_out(self, size: int) -> None:
+        """Learns of any request's timeout. If a small one times out, a node is to blame."""
+        if size < _LARGE_REQUEST:
+            self._timeouts = 0
+
     def _note_timeout(self, size: int, began: float) -> None:
         if self._timeouts == 0:
             self._stalled_since, self._stalled_size = began, size
         self._timeouts += 1
         now = time.monotonic()
-        if now - self._stalled_since >= _SLOW_AFTER:
+        if self._timeouts >= _SLOW_AFTER_TIMEOUTS and now - self._stalled_since >= _SLOW_AFTER:
             self._allowance = min(self._timeouts * _ALLOWANCE_STEP, _MAX_ALLOWANCE)
             self._slow_until = now + _ALLOWANCE_LASTS
 

@@ -41,7 +41,8 @@ _reached: set[str] = set()
 # Receives each error that is retried, because a call with a long timeout raises too late for a warning.
 on_retry: ContextVar[Callable[[Error], None]] = ContextVar("on_retry", default=lambda error: None)
 # Only a worker confirms a 413. The caller of a submission gets the error and loses no work.
-uploading_result: ContextVar[bool] = ContextVar("uploading_result", default=False)
+# The value tells whether the result is still wanted.
+uploading_result: ContextVar[Optional[Callable[[], bool]]] = ContextVar("uploading_result", default=None)
 
 T = TypeVar("T")
 
@@ -398,6 +399,7 @@ class Nodes:
                 conn.close()
             if isinstance(e, socket.timeout):
                 self.timed_out(node)
+                self.uplink.timed_out(len(body))
             raise Lost(e, True) from e
         if len(answer) > _ANSWER_MAX:
             conn.close()
@@ -420,10 +422,14 @@ class Nodes:
     def call(self, method: str, message: dict[str, Any], timeout: float, *, wait: float = 0.0, changes: bool = True) -> dict[str, Any]:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
         body = json.dumps(message).encode()
+        result_wanted = uploading_result.get()
+        # On a slow link no chunk times out, but the rest could hold a canceled task's slot for long.
+        if result_wanted and self.uplink.is_slow() and not result_wanted():
+            raise Unavailable("the job was canceled during the upload of its result")
 
         def attempt(node: str, left: float) -> Any:
             limit = min(left, wait + self.try_timeout())
-            if not uploading_result.get():
+            if not result_wanted:
                 return json.loads(self.post(node, method, body, limit))
             limit = max(limit, self.uplink.allowance(len(body)))
             post = functools.partial(self.post, node, method, body, limit)

@@ -102,12 +102,17 @@ test("reconnection is slowest if its own retries have exceeded the limit", (t) =
     clock.ms = at;
     return pause.after({ proxyStatus }, outage);
   };
+  const afterOutage = (at) => {
+    pause.welcomed();
+    for (let i = 0; i < 3; i++) assert.equal(after(502, 1000, at), 300);
+    return after(429, 1000, at);
+  };
   assert.equal(after(429, 1000, 1000), 300);
-  assert.equal(after(502, 2000, 2000), 300);
-  assert.equal(after(429, 3000, 3000), 2000);
-  assert.equal(after(429, 0, 8000), 2000); // after a welcome
-  assert.equal(after(429, 0, 14_000), 0);
-  assert.equal(after(429, 1000, 60_000), 300);
+  assert.equal(afterOutage(2000), 300); // other clients have exceeded the limit before
+  assert.equal(afterOutage(100_000), 2000);
+  pause.welcomed();
+  assert.equal(after(429, 0, 105_000), 2000);
+  assert.equal(after(429, 0, 200_000), 0);
 });
 
 for (const backends of [2, 3, 4]) {

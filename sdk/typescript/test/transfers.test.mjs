@@ -60,7 +60,7 @@ test("an upload gets more time while the link is slow", async (t) => {
   await upload();
   needs = 1;
   await upload();
-  assert.deepEqual(timeouts, [5, 2, 2, 2, 40, 50, 50, 50, 5]);
+  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 80, 80, 80, 5]);
 });
 
 test("a large report of a polling worker gets more time while the link is slow", async (t) => {
@@ -77,8 +77,10 @@ test("a large report of a polling worker gets more time while the link is slow",
   const channel = new PollChannel({ nodes, key: 1n }, nodes.pick(), {}, () => {});
   channel.answered = true;
   const reports = [{ fence: "F", task: "T", result: { inline: "1".repeat(200_000) } }];
-  for (let i = 0; i < 4; i++) await assert.rejects(channel.send({ reports }));
-  assert.equal(silence(), 30_000);
+  for (let i = 0; i < 7; i++) await assert.rejects(channel.send({ reports }));
+  nodes.uplink.silent(100); // so a node was to blame
+  for (let i = 0; i < 9; i++) await assert.rejects(channel.send({ reports }));
+  assert.equal(silence(), 80_000);
 });
 
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {

@@ -140,12 +140,18 @@ def test_reconnection_slows_down_in_an_outage(
 
 def test_reconnection_is_slowest_if_its_own_retries_have_exceeded_the_limit():
     pause = _proxy_pause.ProxyPause()
+
+    def after_outage(now):
+        pause.welcomed()
+        assert [pause.after(502, outage=1, now=now) for _ in range(3)] == [0.3] * 3
+        return pause.after(429, outage=1, now=now)
+
     assert pause.after(429, outage=1, now=1) == 0.3
-    assert pause.after(502, outage=2, now=2) == 0.3
-    assert pause.after(429, outage=3, now=3) == 2
-    assert pause.after(429, outage=0, now=8) == 2  # after a welcome
-    assert pause.after(429, outage=0, now=14) == 0
-    assert pause.after(429, outage=1, now=60) == 0.3
+    assert after_outage(now=2) == 0.3  # other clients have exceeded the limit before
+    assert after_outage(now=100) == 2
+    pause.welcomed()
+    assert pause.after(429, outage=0, now=105) == 2
+    assert pause.after(429, outage=0, now=200) == 0
 
 
 def test_a_report_that_meets_a_dead_backend_needs_no_new_link(proxy, clock):
@@ -162,6 +168,7 @@ def test_a_result_passes_a_slow_link(proxy, monkeypatch, length):
     assert proxy.submit(1).result(30) == "x"
     usual = 0.1
     monkeypatch.setattr("fanfold._uplink._SLOW_AFTER", 2 * usual)
+    monkeypatch.setattr("fanfold._uplink._SLOW_AFTER_TIMEOUTS", 2)
     # The test's own client shares this class.
     monkeypatch.setattr(
         _wire.Nodes,

@@ -167,7 +167,7 @@ export class Nodes {
   async post(node: string, method: string, body: Buffer | string, timeout: number, background = false): Promise<Buffer> {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
     const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
-    const timer = abortWhenSilent(request, timeout);
+    const timer = abortWhenSilent(request, timeout, () => this.uplink.silent(body.length));
     try {
       const response = await this.response(node, request.end(body));
       if (response.headers["fanfold-follower"]) this.#lookForLeader(node);
@@ -285,8 +285,9 @@ export class Nodes {
 }
 
 /** The abort waits one turn, because a response may have arrived while the event loop was blocked. */
-function abortWhenSilent(request: http.ClientRequest, timeout: number): NodeJS.Timeout {
+function abortWhenSilent(request: http.ClientRequest, timeout: number, onAbort?: () => void): NodeJS.Timeout {
   const abort = (): void => {
+    onAbort?.();
     const syscall = request.socket?.connecting ? "connect" : undefined; // then nothing was sent
     request.destroy(Object.assign(new Error(`no ${syscall ? "connection" : "response"} within ${Math.round(timeout)} ms`), { syscall }));
   };

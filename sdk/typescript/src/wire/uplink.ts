@@ -5,12 +5,14 @@ import { now } from "../duration";
 
 const largeRequest = 32 << 10;
 const slowAfter = 10_000; // outlasts a failover
+const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
 /** The kernel goes on sending what an abandoned try has written, so each one delays the next. */
 const allowanceStep = 10_000;
 const maxAllowance = 120_000; // a node waits no longer for the body of a request
 const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
+const fullTry = 5000;
 
 /** What a worker has learned about the time that its large requests need. */
 export class Uplink {
@@ -26,7 +28,7 @@ export class Uplink {
   async measure<T>(size: number, usual: number, send: (timeout: number) => Promise<T>): Promise<T> {
     if (size < largeRequest) return send(usual);
     const began = now();
-    const timeout = began > this.#slowUntil ? usual : Math.max(usual, this.#allowance);
+    const timeout = Math.max(usual, this.#leastTimeout());
     try {
       const response = await send(timeout);
       this.#noteAnswer(size, began);
@@ -39,10 +41,20 @@ export class Uplink {
     }
   }
 
+  /** Learns of any request that a node leaves unanswered. If that is small, the link is not to blame. */
+  silent(size: number): void {
+    if (size < largeRequest) this.#timeouts = 0;
+  }
+
+  #leastTimeout(): number {
+    if (now() < this.#slowUntil) return this.#allowance;
+    return this.#timeouts >= slowAfterTimeouts ? fullTry : 0; // short tries would only fill the link further
+  }
+
   #noteTimeout(size: number, began: number): void {
     if (this.#timeouts === 0) [this.#stalledSince, this.#stalledSize] = [began, size];
     this.#timeouts++;
-    if (now() - this.#stalledSince < slowAfter) return;
+    if (this.#timeouts < slowAfterTimeouts || now() - this.#stalledSince < slowAfter) return;
     this.#allowance = Math.min(this.#timeouts * allowanceStep, maxAllowance);
     this.#slowUntil = now() + allowanceLasts;
   }

@@ -11,7 +11,7 @@ import type { Session } from "./session";
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
 const pollGrace = 2000;
 const usualSilence = pollWait + pollGrace;
-const backendDown = [502, 503]; // after a 504, a repeat would often double the logs
+const backendDown = [502, 503, 504];
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -85,7 +85,7 @@ export class PollChannel implements Channel {
   async send(work: WorkRequest): Promise<void> {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
-    const call = (): Promise<WorkResponse> => this.#sendWork(request);
+    const call = (): Promise<WorkResponse> => this.#sendWork(request, Boolean(work.logs?.length));
     const reports = work.reports ?? [];
     let response: WorkResponse;
     try {
@@ -102,13 +102,14 @@ export class PollChannel implements Channel {
    * Repeats a request once if a backend is down. After a new hello, a proxy that takes turns could send it
    * to the same backend every time.
    */
-  async #sendWork(request: Buffer): Promise<WorkResponse> {
+  async #sendWork(request: Buffer, hasLogs: boolean): Promise<WorkResponse> {
     const { uplink } = this.session.nodes;
     const send = (silence: number): Promise<WorkResponse> => this.#call("SendWork", request, silence);
     try {
       return await uplink.measure(request.length, usualSilence, send);
     } catch (error) {
-      if (!backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
+      // The node may have got the request, and would store its logs twice.
+      if (hasLogs || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
     }
     return uplink.measure(request.length, usualSilence, send);
   }
@@ -126,7 +127,11 @@ export class PollChannel implements Channel {
     if (this.#finished) throw new Error("the channel is closed");
     const { nodes } = this.session;
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
-    const timer = this.answered ? setInterval(this.onSilence, silence) : undefined;
+    const onSilence = (): void => {
+      nodes.uplink.silent(body.length);
+      this.onSilence();
+    };
+    const timer = this.answered ? setInterval(onSilence, silence) : undefined;
     this.#open.add(request);
     try {
       return WorkResponse.decode(await readBody(await nodes.response(this.node, request.end(body)), () => timer?.refresh()));

@@ -16,6 +16,7 @@ import type { Listener, Session } from "./session";
 const maxUnanswered = 3;
 const directWait = 250; // for the test of the leader's own address, before a proxy or follower is used
 const bufferingTimeout = 1000; // a proxy whose response takes longer is assumed to buffer the request
+const hurriedTimeout = 1000; // of a hello after a silence, since a proxy may keep choosing a frozen node
 const retestBuffering = 300_000;
 const outageWarning = 5000;
 const rejectionPause = 1000;
@@ -96,12 +97,14 @@ export class Connection implements Listener {
       }
       try {
         // A survey would take the request for which a rate limit has room, or the turn of a good backend.
-        if (!refused || !route.proxied || route.node !== nodes.pick()) {
+        const hurried = refused || link?.doubted;
+        if (!hurried || !route.proxied || route.node !== nodes.pick()) {
           route = { node: nodes.pick(), proxied: false };
           route = await nodes.survey(route.node, directWait, tries);
         }
         if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
         refused = false;
+        this.#proxyPause.welcomed();
         outageStart = now(); // the welcome has renewed the lease, even if the link ends at once
         await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
@@ -143,7 +146,10 @@ export class Connection implements Listener {
     const hello = session.hello();
     link.channel = polls ? new PollChannel(session, node, hello, onSilence) : new StreamChannel(this.nodes, { node, proxied }, hello, onSilence);
     const testsProxy = proxied && !polls;
-    const greeting = this.#greet(link, testsProxy ? bufferingTimeout : tryTimeout(tries)).then((first) => {
+    let timeout = testsProxy ? bufferingTimeout : tryTimeout(tries);
+    // Every fourth try gets the full time, in case the cluster is only slow.
+    if (polls && this.#link?.doubted) timeout = tries % 4 === 3 ? tryTimeout(0) : hurriedTimeout;
+    const greeting = this.#greet(link, timeout).then((first) => {
       for (const old of [this.#link, ...this.#unanswered]) old?.close();
       this.#unanswered = [];
       this.#link = link;
