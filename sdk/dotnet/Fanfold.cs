@@ -15,6 +15,7 @@ using System.Net.Http;
 using System.Net.Security;
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json;
@@ -532,6 +533,7 @@ internal sealed class Connection : IDisposable
     // Opening a connection needs the thread pool, so no other request may take the one of Send.
     private readonly HttpClient reserved;
     private readonly string[] nodes;
+    private readonly Uplink uplink = new(() => Environment.TickCount64);
     private int current;
 
     internal Connection(FanfoldOptions options, string? token)
@@ -569,7 +571,7 @@ internal sealed class Connection : IDisposable
 
     internal async Task<JsonElement> SendBodyAsync(
         string path, byte[]? body, TimeSpan retryFor, CancellationToken cancel, bool blocking = false,
-        Func<Task>? beforeRetry = null, Uplink? uplink = null, string? chunkOf = null)
+        Func<Task>? beforeRetry = null, bool isResult = false, string? chunkOf = null)
     {
         var began = Environment.TickCount64;
         var unknown = false;
@@ -578,7 +580,7 @@ internal sealed class Connection : IDisposable
             var node = Volatile.Read(ref current);
             try
             {
-                var response = await TryAsync(nodes[node] + path, body, blocking, uplink, chunkOf, cancel);
+                var response = await TryAsync(nodes[node] + path, body, blocking, isResult, chunkOf, cancel);
                 Reached = true;
                 return response;
             }
@@ -630,12 +632,12 @@ internal sealed class Connection : IDisposable
 
     // chunkOf is the namespace of a chunk, whose request has no field for it.
     private async Task<JsonElement> TryAsync(
-        string url, byte[]? body, bool blocking, Uplink? uplink, string? chunkOf, CancellationToken cancel)
+        string url, byte[]? body, bool blocking, bool isResult, string? chunkOf, CancellationToken cancel)
     {
         var began = Environment.TickCount64;
         var size = body?.Length ?? 0;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        limit.CancelAfter(5000 + size / 1000 + (uplink?.AllowanceMs(size) ?? 0));
+        limit.CancelAfter(5000 + size / 1000 + (isResult ? uplink.AllowanceMs(size) : 0));
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
@@ -658,7 +660,7 @@ internal sealed class Connection : IDisposable
         }
         finally
         {
-            uplink?.Note(size, began, timedOut: limit.IsCancellationRequested);
+            if (!cancel.IsCancellationRequested) uplink.Note(size, began, timedOut: limit.IsCancellationRequested);
         }
     }
 
@@ -751,6 +753,7 @@ internal sealed class Uplink(Func<long> clock)
 {
     private const int LargeRequest = 32 << 10;
     private const int SlowAfterMs = 10_000; // outlasts a failover
+    private const int SlowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
     // The kernel goes on sending what an abandoned try has written, so each one delays the next.
     private const int AllowanceStepMs = 10_000;
     private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
@@ -773,10 +776,11 @@ internal sealed class Uplink(Func<long> clock)
     // Records that a try has just ended.
     internal void Note(int size, long began, bool timedOut)
     {
-        if (size < LargeRequest) return;
+        if (size < LargeRequest && !timedOut) return;
         lock (guard)
         {
-            if (timedOut) NoteTimeout(size, began);
+            if (size < LargeRequest) timeouts = 0; // so a node is to blame, and not the link
+            else if (timedOut) NoteTimeout(size, began);
             else NoteAnswer(size, began);
         }
     }
@@ -785,7 +789,7 @@ internal sealed class Uplink(Func<long> clock)
     {
         if (timeouts == 0) (stalledSince, stalledSize) = (began, size);
         timeouts++;
-        if (clock() - stalledSince < SlowAfterMs) return;
+        if (timeouts < SlowAfterTimeouts || clock() - stalledSince < SlowAfterMs) return;
         allowanceMs = (int)Math.Min(timeouts * AllowanceStepMs, MaxAllowanceMs);
         slowUntil = clock() + AllowanceLastsMs;
     }
@@ -812,14 +816,10 @@ internal sealed class ChunkedReport(string session, string space, byte[] lease, 
     private readonly List<byte[]> sums = []; // of the chunks that are stored
     private bool repeated;
 
-    // Returns null unless chunks could deliver the result.
-    internal static ChunkedReport? Of(string session, string space, string lease, JsonElement result)
-    {
-        var encoded = Connection.Encode(result);
-        if (encoded.Length is <= ChunkBytes or > MaxResultBytes) return null;
-        if (!Base64Url.IsValid(lease, out var length) || length != LeaseBytes) return null;
-        return new(session, space, Base64Url.DecodeFromChars(lease), encoded);
-    }
+    // Whether chunks could deliver the result.
+    internal static bool Fit(string lease, JsonElement result) =>
+        JsonMarshal.GetRawUtf8Value(result).Length is > ChunkBytes and <= MaxResultBytes &&
+        Base64Url.IsValid(lease, out var length) && length == LeaseBytes;
 
     // Makes the next request, and returns whether the report is answered. After an error, the next call
     // repeats the request.
@@ -900,14 +900,14 @@ internal sealed class BodyLimit
     internal static bool IsExceeded(Exception? error) => error is FanfoldException { Status: 413 };
 
     // Repeats the upload of a report, and returns its last error. That is an error 413 only if the
-    // report counts as too large.
-    internal async Task<Exception?> UploadAsync(JobContext job, Func<Task<Posted>> upload)
+    // report counts as too large. An earlier outcome stands for the first try.
+    internal async Task<Exception?> UploadAsync(JobContext job, Posted? earlier, Func<Task<Posted>> upload)
     {
         var began = Environment.TickCount64;
         var isCheck = false;
         for (var tries = 1; ; tries++)
         {
-            var (_, bytes, error) = await upload();
+            var (_, bytes, error) = (tries == 1 ? earlier : null) ?? await upload();
             if (error is null) Passed(bytes, tries);
             if (isCheck) EndCheck(bytes, error);
             var lowered = isCheck && !HasPassed(bytes);
@@ -1032,6 +1032,8 @@ internal sealed class Worker(
     private const int ChunksRefusedMs = 60_000;
     // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
     private const int OvertimeMs = 7000;
+    private const int ShutdownMarginMs = 2000; // likewise at the end of a drain
+    private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -1044,7 +1046,7 @@ internal sealed class Worker(
     private readonly ConcurrentDictionary<string, Running> held = new(); // by lease, until the report is answered
     private readonly RetryPace pace = new();
     private readonly BodyLimit bodyLimit = new();
-    private readonly Uplink uplink = new(() => Now);
+    private readonly CancellationTokenSource drainEnding = new();
     private readonly SemaphoreSlim chunkTurn = new(1);
     private long chunksRefusedUntil;
     private readonly CancellationTokenSource ended = new();
@@ -1055,6 +1057,7 @@ internal sealed class Worker(
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
+    private bool AreChunksRefused => Now < Volatile.Read(ref chunksRefusedUntil);
     private bool IsUnreliable => Now < Volatile.Read(ref unreliableUntil);
     private long LeaseMs => options.Lease > TimeSpan.Zero ? Connection.Millis(options.Lease) : DefaultLeaseMs;
     private int HeartbeatMs => (int)Math.Min(2000, LeaseMs / 6); // the lease must outlast two polls
@@ -1260,8 +1263,7 @@ internal sealed class Worker(
     private async Task<(Exception? Error, bool Blamed)> ExamineAsync(Running of, object report)
     {
         var job = of.Context;
-        var error = await bodyLimit.UploadAsync(job, () => PostAsync(of, [report]));
-        if (BodyLimit.IsExceeded(error) && await DeliverInChunksAsync(of, report)) return (null, false);
+        var error = await UploadAsync(of, report);
         if (error is not FanfoldException || BodyLimit.IsExceeded(error)) return (error, true);
         if (!IsSuspect(job, error) || IsUnreliable) return (error, false);
         for (var i = 0; i < Confirmations; i++)
@@ -1278,16 +1280,26 @@ internal sealed class Worker(
         return (error, IsSuspect(job, error) && !IsUnreliable);
     }
 
+    // Returns the last error of a report.
+    private async Task<Exception?> UploadAsync(Running of, object report)
+    {
+        Posted? first = null;
+        if (report is Success success && !AreChunksRefused && ChunkedReport.Fit(success.Lease, success.Result))
+        {
+            first = await PostAsync(of, [report]);
+            var error = first.Value.Error;
+            if (!BodyLimit.IsExceeded(error)) return error;
+            if (await DeliverInChunksAsync(of, success)) return null;
+            if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
+        }
+        return await bodyLimit.UploadAsync(of.Context, first, () => PostAsync(of, [report]));
+    }
+
     // Delivers a result that a proxy has rejected as too large, and returns whether a node has answered.
     // Such results take turns, so that their retries do not add up to exceed a proxy's rate limit.
-    private async Task<bool> DeliverInChunksAsync(Running of, object report)
+    private async Task<bool> DeliverInChunksAsync(Running of, Success success)
     {
-        if (report is not Success success) return false;
-        if (ChunkedReport.Of(of.Session, options.Namespace, success.Lease, success.Result) is not { } chunked)
-        {
-            return false;
-        }
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token);
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token, drainEnding.Token);
         var left = Math.Max(of.Deadline - Now, -OvertimeMs);
         if (left < int.MaxValue - OvertimeMs) limit.CancelAfter((int)left + OvertimeMs);
         try
@@ -1295,7 +1307,10 @@ internal sealed class Worker(
             await chunkTurn.WaitAsync(limit.Token);
             try
             {
-                return Now >= chunksRefusedUntil && await SendChunksAsync(of, chunked, limit.Token);
+                var result = JsonMarshal.GetRawUtf8Value(success.Result).ToArray();
+                var lease = Base64Url.DecodeFromChars(success.Lease);
+                var chunked = new ChunkedReport(of.Session, options.Namespace, lease, result);
+                return !AreChunksRefused && await SendChunksAsync(of, chunked, limit.Token);
             }
             finally
             {
@@ -1312,8 +1327,8 @@ internal sealed class Worker(
     private async Task<bool> SendChunksAsync(Running of, ChunkedReport chunked, CancellationToken cancel)
     {
         Task<JsonElement> Send(string path, byte[] body) =>
-            nodes.SendBodyAsync(path, body, TimeSpan.Zero, cancel, uplink: uplink, chunkOf: options.Namespace);
-        for (var failures = 0; ;)
+            nodes.SendBodyAsync(path, body, TimeSpan.Zero, cancel, isResult: true, chunkOf: options.Namespace);
+        for (var failures = 0; of.Context.Stopped != StopReason.Canceled;)
         {
             try
             {
@@ -1324,12 +1339,13 @@ internal sealed class Worker(
             {
                 var e = thrown.InnerException as FanfoldException ?? thrown;
                 if (e is { Code: "STALE", FromProxy: false }) return true;
-                var isOutage = e is { Transient: true, Status: 0 or 429 or 503 };
-                if (!isOutage && failures == Confirmations) isOutage = await PostAsync(of, []) is { Error: not null };
+                // An empty report does not get the cluster's own errors.
+                var isOutage = e.Code is "NO_LEADER" or "NOT_LEADER" or "OVERLOADED" ||
+                    (failures == ChunkConfirmations && await PostAsync(of, []) is { Error: not null });
                 failures = isOutage ? 0 : failures + 1;
-                if (BodyLimit.IsExceeded(e) || failures > 2 * Confirmations + 1)
+                if (BodyLimit.IsExceeded(e) || failures == 2 * ChunkConfirmations)
                 {
-                    if (e is { Transient: false, Status: not 0 }) chunksRefusedUntil = Now + ChunksRefusedMs;
+                    if (e.Status != 0) Volatile.Write(ref chunksRefusedUntil, Now + ChunksRefusedMs);
                     logger.LogWarning(
                         "The result of job {Job} cannot be sent in chunks either: {Reason}", of.Task.Job, e.Message);
                     return false;
@@ -1339,6 +1355,7 @@ internal sealed class Worker(
                 await pace.WaitAsync(of.Retries++, cancel);
             }
         }
+        return false;
     }
 
     // With these statuses, a proxy may object to the content of one report, or may reject all for a moment.
@@ -1374,7 +1391,7 @@ internal sealed class Worker(
             body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
             var response = await nodes.SendBodyAsync(
                 "/v1/worker/report", body, QuietRetries, ended.Token,
-                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), uplink: uplink);
+                beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), isResult: true);
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
                 var error = new FanfoldException("HTTP", "the response is not from a node") { Status = 200 };
@@ -1458,7 +1475,9 @@ internal sealed class Worker(
 
     private void BeginShutdown()
     {
-        if (Interlocked.CompareExchange(ref stoppingSince, Now, long.MaxValue) == long.MaxValue) _ = TellAsync("drain");
+        if (Interlocked.CompareExchange(ref stoppingSince, Now, long.MaxValue) != long.MaxValue) return;
+        _ = TellAsync("drain");
+        drainEnding.CancelAfter((int)Math.Clamp(Connection.Millis(options.Drain) - ShutdownMarginMs, 0, int.MaxValue));
     }
 
     private async Task ReleaseUnfinishedAsync()

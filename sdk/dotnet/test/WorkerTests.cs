@@ -168,7 +168,7 @@ internal static class WorkerTests
         {
             while (!Try(needsMs)) { }
         }
-        Check.Equal([0, 0, 20_000, 30_000, 30_000, 30_000, 0], allowances);
+        Check.Equal([.. new int[8], 80_000, 80_000, 80_000, 0], allowances);
         return Task.CompletedTask;
     }
 

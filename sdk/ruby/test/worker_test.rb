@@ -189,6 +189,22 @@ class WorkerTest < FanfoldTest
     assert_equal 1, chunks # a proxy may block a client that causes many errors
   end
 
+  # Otherwise the cluster would run the finished job again.
+  def test_a_result_fails_if_its_chunks_cannot_pass_before_a_shutdown_ends
+    use_own_namespace
+    chunks = 0
+    reject = ->(body) { body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"') && (chunks += 1)) }
+    behind_proxy(reject) do |via|
+      worker = via.worker({ "t" => ->(*) { "x" * 600_000 } }, drain: 2)
+      thread = Thread.new { worker.run }
+      id = client.submit("t", nil)
+      eventually { chunks.positive? }
+      worker.stop
+      thread.join
+      assert_equal "FAILURE", client.call("GetJob", id:).dig("job", "state")
+    end
+  end
+
   def test_large_requests_get_more_time_while_the_link_is_slow
     uplink = Fanfold.const_get(:Uplink).new
     now = 0
@@ -203,7 +219,7 @@ class WorkerTest < FanfoldTest
       retry if waits.size < 20
     end
     Fanfold.stub(:now, -> { now }) { [40, 40, 0, 0].each(&try) }
-    assert_equal [0, 0, 0, 30, 40, 40, 40, 0], waits
+    assert_equal [*[0] * 8, 80, 80, 80, 0], waits
   end
 
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.

@@ -6,7 +6,7 @@ module Fanfold
     MAX_COUNT = 1 << 53
     private_constant :MAX_COUNT
 
-    attr_reader :session, :latest_progress # :nodoc:
+    attr_reader :session, :deadline, :latest_progress # :nodoc:
 
     def initialize(task, session, draining = nil)
       @task = task

@@ -9,21 +9,21 @@ module Fanfold
     LEASE_BYTES = 40
     SERVICE = "/fanfold.v1.Fanfold/"
 
-    # Returns nil unless the report has a result that chunks could deliver.
-    def self.of(attempt, report, namespace)
-      prefix = %({"lease":"#{attempt.lease}","result":)
-      return unless report.start_with?(prefix)
-
-      result = report.byteslice(prefix.bytesize...-1)
-      lease = attempt.lease.tr("-_", "+/").unpack1("m")
-      fits = result.bytesize.between?(CHUNK_BYTES + 1, MAX_RESULT_BYTES)
-      new(attempt.session, lease, result, namespace) if fits && lease.bytesize == LEASE_BYTES
+    # Whether the report has a result that chunks could deliver.
+    def self.fit?(attempt, report)
+      prefix = prefix_of(attempt)
+      bytes = report.bytesize - prefix.bytesize - 1
+      bytes.between?(CHUNK_BYTES + 1, MAX_RESULT_BYTES) && report.start_with?(prefix) &&
+        lease_of(attempt).bytesize == LEASE_BYTES
     end
 
-    def initialize(session, lease, result, namespace)
-      @session = session
-      @lease = lease
-      @result = result
+    def self.prefix_of(attempt) = %({"lease":"#{attempt.lease}","result":)
+    def self.lease_of(attempt) = attempt.lease.tr("-_", "+/").unpack1("m")
+
+    def initialize(attempt, report, namespace)
+      @session = attempt.session
+      @lease = ChunkedReport.lease_of(attempt)
+      @result = report.byteslice(ChunkedReport.prefix_of(attempt).bytesize...-1)
       @namespace = namespace
       @blob = Messages.base64(SecureRandom.bytes(16))
       @sums = [] # of the chunks that are stored

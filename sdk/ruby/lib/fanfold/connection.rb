@@ -23,8 +23,11 @@ module Fanfold
       raise Error.new("HTTP", "the response is not from a node", status: 200)
     end
 
+    attr_reader :uplink
+
     def initialize(address, certificates, token)
       @certificates = certificates
+      @uplink = Uplink.new
       @nodes = Array(address).join(",").split(",").map(&:strip).map do |node|
         URI((node.include?("://") ? node : "http#{"s" if certificates}://#{node}").chomp("/"))
       end
@@ -101,6 +104,7 @@ module Fanfold
       raise
     rescue *NETWORK_ERRORS => e
       leave(node)
+      @uplink.timed_out(body.to_s.bytesize) if e.is_a?(Timeout::Error)
       status = response&.code&.to_i if e.is_a?(JSON::ParserError) # such as a proxy's page
       raise Error.new(http ? "OUTCOME_UNKNOWN" : "UNAVAILABLE", "#{node}: #{Fanfold.text(e.message)[0, 500]}", status:)
     ensure

@@ -31,14 +31,15 @@ module Fanfold
 
     Entry = Struct.new(:attempt, :report, :thread, :too_large) # the last is an error 413 that it got alone
 
-    def initialize(connection, namespace)
+    # The block returns when the drain of a shutdown ends.
+    def initialize(connection, namespace, &drain_end)
       @connection = connection
       @namespace = JSON.generate(namespace)
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @large_request = Mutex.new
-      @uplink = Uplink.new
-      @chunks = ChunkSender.new(namespace, request: method(:request), probe: method(:probe), warn: method(:warn_of))
+      @large_requests = Queue.new # one item for each that runs or waits
+      @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
       @turn = Mutex.new
       @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
@@ -75,6 +76,37 @@ module Fanfold
 
       Fanfold.log("the worker stops with #{jobs.size} unreported jobs, which may run again or fail as interrupted: " \
                   "#{jobs.first(MAX_NAMED).join(", ")}")
+    end
+
+    # Whether a large request runs or waits.
+    def uploading? = !@large_requests.empty?
+
+    # Returns whether an empty request passes.
+    def probe(session)
+      error = post(session, [], retry_for: BUSY_SECONDS)
+      @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
+      error.nil?
+    end
+
+    # Makes one try, and returns the response. A slow link gets no extra time beyond the deadline.
+    def request(path, body, headers = {}, deadline: Float::INFINITY)
+      limited(body.bytesize) do
+        @connection.uplink.measure(body.bytesize) do |allowance|
+          wait = (deadline - Fanfold.now).clamp(0, allowance)
+          @connection.request(path, body, wait:, headers:).last
+        end
+      end
+    rescue Error => e
+      pause_in_outage(e)
+      raise
+    end
+
+    # Without this warning, the job would seem to hang in its handler.
+    def warn_of(attempt, error)
+      due = @lock.synchronize { @next_warning = Fanfold.now + WARNING_SECONDS if Fanfold.now >= @next_warning }
+      return unless due
+
+      Fanfold.log("the outcome of job #{attempt.job} is not reported yet; the worker keeps trying: #{error.message}")
     end
 
     private
@@ -117,11 +149,9 @@ module Fanfold
     # Returns when a node has answered the report or its replacement.
     def deliver_alone(attempt, report, too_large)
       (1..).each do |round|
-        error = @body_limit.upload(attempt, report.bytesize, round == 1 ? too_large : nil) do
+        error = upload(attempt, report, round == 1 ? too_large : nil) do
           round == 1 && !unreliable? ? post(attempt.session, [report]) : post_in_turn(attempt.session, report)
         end
-        break if error&.status == 413 && @chunks.deliver(attempt, report)
-
         error, blamed = confirm(attempt, report, error)
         break if !error || (blamed && replace(attempt, report, error))
 
@@ -129,6 +159,18 @@ module Fanfold
         # Tries come in threes, because the first after a poll may always meet the same bad backend.
         rest(attempt, [round / 2.0, 4].min) if error.transient? || (round % 3).zero?
       end
+    end
+
+    # Returns the last error of a report. The block posts it, unless an earlier error stands for that.
+    def upload(attempt, report, earlier_error, &)
+      return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
+
+      error = earlier_error || yield
+      return error unless error&.status == 413
+      return if @chunks.deliver(attempt, report)
+
+      # Another backend may accept the whole report.
+      @chunks.refused? ? @body_limit.upload(attempt, report.bytesize, error, &) : error
     end
 
     # A shutdown cuts the pause short, because it waits only briefly for the last reports.
@@ -162,13 +204,6 @@ module Fanfold
         return [error, false] unless suspect?(attempt, error)
       end
       [error, !unreliable?]
-    end
-
-    # Returns whether an empty request passes.
-    def probe(session)
-      error = post(session, [], retry_for: BUSY_SECONDS)
-      @unreliable_until = Fanfold.now + UNRELIABLE_SECONDS if error && !error.transient?
-      error.nil?
     end
 
     def unreliable? = Fanfold.now < @unreliable_until
@@ -219,12 +254,11 @@ module Fanfold
 
     # Large requests take turns, because the timeout of each assumes that it has the link to itself.
     def limited(bytes, &)
-      return @large_request.synchronize(&) if bytes > BATCH_BYTES
-
-      entered = @requests.push(nil)
-      yield
+      large = bytes > BATCH_BYTES
+      entered = (large ? @large_requests : @requests).push(nil)
+      large ? @large_request.synchronize(&) : yield
     ensure
-      @requests.pop if entered
+      entered&.pop
     end
 
     # Makes one try, and returns whether the cluster has accepted all the reports.
@@ -237,29 +271,11 @@ module Fanfold
       response["rejected"].empty?
     end
 
-    # Makes one try, and returns the response.
-    def request(path, body, headers = {})
-      limited(body.bytesize) do
-        @uplink.measure(body.bytesize) { |wait| @connection.request(path, body, wait:, headers:).last }
-      end
-    rescue Error => e
-      pause_in_outage(e)
-      raise
-    end
-
     def pause_in_outage(error)
       silence = @connection.silent_for
       return if silence < OUTAGE_SECONDS
 
       sleep(error.status == 429 && silence > QUIET_SECONDS ? THROTTLED_PAUSE : OUTAGE_PAUSE)
-    end
-
-    # Without this warning, the job would seem to hang in its handler.
-    def warn_of(attempt, error)
-      due = @lock.synchronize { @next_warning = Fanfold.now + WARNING_SECONDS if Fanfold.now >= @next_warning }
-      return unless due
-
-      Fanfold.log("the outcome of job #{attempt.job} is not reported yet; the worker keeps trying: #{error.message}")
     end
   end
   private_constant :Reporter

@@ -8,6 +8,7 @@ module Fanfold
   class Uplink
     LARGE_REQUEST = 32 << 10
     SLOW_AFTER = 10 # outlasts a failover
+    SLOW_AFTER_TIMEOUTS = 8 # a proxy hardly chooses one frozen node so often in a row
     # The kernel goes on sending what an abandoned try has written, so each one delays the next.
     ALLOWANCE_STEP = 10
     MAX_ALLOWANCE = 120 # a node waits no longer for the body of a request
@@ -36,6 +37,11 @@ module Fanfold
       end
     end
 
+    # Learns of any request's timeout. If a small one times out, a node is to blame, and not the link.
+    def timed_out(bytes)
+      @lock.synchronize { @timeouts = 0 } if bytes < LARGE_REQUEST
+    end
+
     private
 
     def note_timeout(bytes, began)
@@ -45,7 +51,7 @@ module Fanfold
           @stalled_bytes = bytes
         end
         @timeouts += 1
-        next if Fanfold.now - @stalled_since < SLOW_AFTER
+        next if @timeouts < SLOW_AFTER_TIMEOUTS || Fanfold.now - @stalled_since < SLOW_AFTER
 
         @allowance = [@timeouts * ALLOWANCE_STEP, MAX_ALLOWANCE].min
         @slow_until = Fanfold.now + ALLOWANCE_LASTS

@@ -22,7 +22,7 @@ module Fanfold
       @concurrency = concurrency
       @prefetch = Prefetch.new
       @session = Session.new(connection, @hello, lease)
-      @reporter = Reporter.new(connection, namespace)
+      @reporter = Reporter.new(connection, namespace) { @stopping_since ? @stopping_since + @drain : Float::INFINITY }
       @waiting = Queue.new
       @lock = Mutex.new
       @held = {} # attempts by lease, until their reports are answered
