@@ -79,6 +79,35 @@ func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
 	})
 }
 
+func TestWorker_EndsTheSlowUploadOfACanceledTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+			return strings.Repeat("x", 4<<20), nil
+		})
+		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+		const perChunk = 20 * time.Second
+		l.node.transfer = func() error {
+			time.Sleep(perChunk)
+			return nil
+		}
+		s := l.next(t, false)
+		s.assign("large", "1", 0, 1)
+		revoke := &apiv1.Revoke{Fence: &apiv1.Fence{Index: 1}, Cause: "JOB_CANCELED"}
+		// By then, the chunks pass.
+		time.AfterFunc(2*time.Minute+time.Second/7, func() {
+			s.send(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{revoke}})
+		})
+		report := s.reports(1)[0]
+		if !report.GetRelease() {
+			t.Errorf("the report is %v, want a release", report)
+		}
+		s.ack("", report)
+		stop()
+		s.leave()
+		<-done
+	})
+}
+
 func TestWorker_KeepsAResultWhoseUploadIsRejected(t *testing.T) {
 	codes := []connect.Code{connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeUnimplemented}
 	for _, code := range codes {

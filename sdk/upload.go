@@ -36,7 +36,7 @@ func (c *Client) valueWhile(ctx context.Context, doc []byte, wanted func() bool)
 	}
 	began := time.Now()
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
-		// On a slow link no chunk times out, but the rest could hold a canceled task's slot for long.
+		// On a slow link no chunk times out, but the rest would hold a canceled task's slot.
 		if result && time.Since(began) > defaultTimeout && c.router.IsUplinkSlow() && !wanted() {
 			return context.DeadlineExceeded
 		}

@@ -73,11 +73,11 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 			try(size, TryTimeout, true)
 			try(size/4, time.Second, false)
 		}
-		if link.allowanceFor(size) == 0 {
+		if link.allowanceFor(size) <= TryTimeout {
 			t.Error("a smaller request has hidden the stall")
 		}
 		time.Sleep(2 * allowanceLasts)
-		if got := link.allowanceFor(size); got != 0 {
+		if got := link.allowanceFor(size); got > TryTimeout {
 			t.Errorf("much later, the allowance is %v", got)
 		}
 	})
