@@ -115,8 +115,8 @@ test("reconnection is slowest if its own retries have exceeded the limit", (t) =
   assert.equal(after(429, 0, 200_000), 0);
 });
 
-for (const backends of [2, 3, 4]) {
-  test(`a report passes round robin over ${backends} backends of which one is down`, async (t) => {
+for (const [backends, logs] of [[2, []], [3, []], [3, [{ fence: "F", task: "T" }]], [4, []]]) {
+  test(`a report with ${logs.length} logs passes round robin over ${backends} backends with a dead one`, async (t) => {
     mockClock(t);
     t.mock.timers.enable({ apis: ["setInterval"] }); // heartbeats would keep the process alive
     const ended = gate();
@@ -124,14 +124,14 @@ for (const backends of [2, 3, 4]) {
     let delivered = false;
     const nodes = await serve(t, (method, body) => {
       if (method === "Work") return [411];
-      if (++requests > 100) return ended.open();
+      if (++requests > 1000) return ended.open();
       if (requests % backends === 0) return [502];
       if (method === "ClusterStatus") return proxied;
       if (method === "PollWork") return PollWorkRequest.decode(body).resumeOnly ? undefined : [200, welcome];
       delivered = true;
       return ended.open();
     });
-    connect(nodes, { reports: [report] });
+    connect(nodes, { logs, reports: [report] });
     await ended;
     assert.ok(delivered);
   });
@@ -241,6 +241,17 @@ test("logs that are too large together are sent apart, in order and before their
   const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
   await channel.send({ logs: ["A", "B", "C"].map((fence) => ({ fence, task: "T" })), reports: [report] });
   assert.deepEqual(received, ["A", "B", "C", report.fence]);
+});
+
+test("logs are not repeated after a 502, since the node may have stored them", async (t) => {
+  const sent = [];
+  const nodes = await serve(t, (_method, body) => {
+    const { logs, reports } = SendWorkRequest.decode(body).work;
+    return [sent.push([logs.length, reports.length]) === 1 ? 502 : 200];
+  });
+  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
+  await assert.rejects(channel.send({ logs: [{ fence: "A", task: "T" }], reports: [report] }));
+  assert.deepEqual(sent, [[1, 1]]);
 });
 
 test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {

@@ -92,16 +92,16 @@ export class Connection implements Listener {
       }
       if (link?.error && link !== lost) {
         lost = link;
-        refused = link.error.proxyStatus !== undefined;
+        // If each link took the same number of requests, round robin could break each one at the same point.
+        const { proxyStatus } = link.error;
+        refused = proxyStatus === 429 || (proxyStatus !== undefined && Math.random() < 0.5);
         await this.#spareProxy(link.error, 0);
       }
       try {
         // A survey would take the request for which a rate limit has room, or the turn of a good backend.
         const hurried = refused || link?.doubted;
-        if (!hurried || !route.proxied || route.node !== nodes.pick()) {
-          route = { node: nodes.pick(), proxied: false };
-          route = await nodes.survey(route.node, directWait, tries);
-        }
+        if (route.node !== nodes.pick()) route = { node: nodes.pick(), proxied: false };
+        if (!hurried || !route.proxied) route = await nodes.survey(route.node, directWait, tries);
         if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
         refused = false;
         this.#proxyPause.welcomed();
