@@ -63,9 +63,9 @@ class Uplink:
                 note = self._note_timeout if timed_out else self._note_answer
                 note(size, began)
 
-    def timed_out(self, size: int) -> None:
-        """Learns of any request's timeout. If a small one times out, a node is to blame."""
-        if size < _LARGE_REQUEST:
+    def timed_out(self, size: int, began: float) -> None:
+        """Learns of any request's timeout. If a small one has waited long, a node is to blame."""
+        if size < _LARGE_REQUEST and time.monotonic() - began >= _SLOW_TRY:
             self._timeouts = 0
 
     def _note_timeout(self, size: int, began: float) -> None:

@@ -390,6 +390,7 @@ class Nodes:
     ) -> bytes:
         """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
+        began = time.monotonic()
         try:
             conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
@@ -399,7 +400,7 @@ class Nodes:
                 conn.close()
             if isinstance(e, socket.timeout):
                 self.timed_out(node)
-                self.uplink.timed_out(len(body))
+                self.uplink.timed_out(len(body), began)
             raise Lost(e, True) from e
         if len(answer) > _ANSWER_MAX:
             conn.close()
