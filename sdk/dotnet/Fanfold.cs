@@ -1034,6 +1034,8 @@ internal sealed class Worker(
     private const int OvertimeMs = 7000;
     private const int ShutdownMarginMs = 2000; // likewise at the end of a drain
     private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
+    // On a slow link, a proxy hangs up on a larger request before the worker has read its response 413.
+    private const int UsualBodyLimit = 1 << 20;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -1288,7 +1290,9 @@ internal sealed class Worker(
         {
             first = await PostAsync(of, [report]);
             var error = first.Value.Error;
-            if (!BodyLimit.IsExceeded(error)) return error;
+            var unanswered = error is FanfoldException failed && first.Value.Bytes > UsualBodyLimit &&
+                (failed.InnerException as FanfoldException ?? failed).Status == 0;
+            if (!BodyLimit.IsExceeded(error) && !unanswered) return error;
             if (await DeliverInChunksAsync(of, success)) return null;
             if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
         }

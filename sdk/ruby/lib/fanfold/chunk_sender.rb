@@ -47,8 +47,7 @@ module Fanfold
     def send_all(attempt, chunked)
       failures = 0
       until over?(attempt)
-        next sleep(TURN_STEP) if @reporter.uploading? # other reports go first
-
+        sleep TURN_STEP if @reporter.uploading? # or this thread would take the link again ahead of others
         begin
           return true if chunked.advance { |*request| @reporter.request(*request, deadline: deadline(attempt)) }
 

@@ -6,6 +6,8 @@ module Fanfold
   # thread, so that the others overtake one that never passes. A worker's slots limit those threads.
   class Reporter
     BATCH_BYTES = 256 << 10
+    # On a slow link, a proxy hangs up on a larger request before the worker has read its response 413.
+    USUAL_BODY_LIMIT = 1 << 20
     MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
     # These say nothing about a request's content, and an empty request needs no leader.
     BUSY_STATUSES = [429, 503].freeze
@@ -166,7 +168,8 @@ module Fanfold
       return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
 
       error = earlier_error || yield
-      return error unless error&.status == 413
+      unanswered = error && error.status.nil? && report.bytesize > USUAL_BODY_LIMIT
+      return error unless error&.status == 413 || unanswered
       return if @chunks.deliver(attempt, report)
 
       # Another backend may accept the whole report.
