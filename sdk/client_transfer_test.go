@@ -92,11 +92,11 @@ func TestWorker_EndsTheSlowUploadOfACanceledTask(t *testing.T) {
 		}
 		s := l.next(t, false)
 		s.assign("large", "1", 0, 1)
+		for began := time.Now(); time.Since(began) < 2*time.Minute; { // by then, the chunks pass
+			s.answer(<-s.in)
+		}
 		revoke := &apiv1.Revoke{Fence: &apiv1.Fence{Index: 1}, Cause: "JOB_CANCELED"}
-		// By then, the chunks pass.
-		time.AfterFunc(2*time.Minute+time.Second/7, func() {
-			s.send(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{revoke}})
-		})
+		s.send(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{revoke}})
 		report := s.reports(1)[0]
 		if !report.GetRelease() {
 			t.Errorf("the report is %v, want a release", report)
