@@ -23,6 +23,9 @@ import (
 // maxBulkRate is the highest number that --rate accepts.
 const maxBulkRate = 100_000
 
+// mayBeRejected is the kind of effect for the counted jobs whose retry depends on timing.
+const mayBeRejected = "MAY_BE_REJECTED"
+
 // bulkAction is a subcommand of `fanfold bulk` that changes jobs.
 type bulkAction struct {
 	name      string
@@ -202,7 +205,11 @@ func (r *bulkRun) run(ctx context.Context) error {
 		if found.Rejected > 0 {
 			r.app.Note("%d jobs would be rejected; the last: %s", found.Rejected, output.Plain(found.Rejection))
 		}
-		return r.app.PrintPreview(cli.PreviewOf(found), "%d jobs would be %s", found.Changed(), r.done)
+		summary := "%d jobs would be %s"
+		if _, doubtful := found.Count(mayBeRejected, false); doubtful > 0 {
+			summary = "up to " + summary
+		}
+		return r.app.PrintPreview(cli.PreviewOf(found), summary, found.Changed(), r.done)
 	}
 	r.request.Id = ulid.Make().String()
 	r.request.Expected = found.Changed()
