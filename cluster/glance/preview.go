@@ -200,7 +200,6 @@ func (p *Preview) Consequences() (all []Consequence) {
 		ifParentFails, harmful bool
 	}{
 		{kind: Abandoned, noun: "compensation", text: "will be abandoned, which leaves effects in place", harmful: true},
-		{kind: retrywarning.KindMayBeRejected, noun: "counted job", text: "may be rejected, depending on timing"},
 		{kind: JobReached, noun: "child job", text: "will also be " + done},
 		{kind: Compensated, noun: "job", text: "will be compensated", harmful: true},
 		{kind: EffectKept, noun: "job", text: keepsEffect, harmful: true},

@@ -82,10 +82,9 @@ func (p *page) addRetry(c fsm.Candidate) {
 	}
 }
 
-// addDoubt says that a counted job may be rejected. A client shows only one warning, so the effects
-// have the number of such jobs. A client of 0.8 ignores that effect, and relies on the warning.
+// addDoubt says that a counted job may be rejected. A client shows only one warning, so it calls
+// its count an upper bound if there is any.
 func (p *page) addDoubt(c fsm.Candidate, why string) {
-	p.effects.note(retrywarning.KindMayBeRejected, c, share{weight: 1})
 	doubt := retrywarning.MayBeRejected + wording.Text(why)
 	switch warning := c.RetryWarning(nil); {
 	case warning != "":

@@ -37,11 +37,14 @@ func (s *site) submitUnique(graph string, u *apiv1.Unique) string {
 	return result.GetId()
 }
 
-// retryCounts is what a dry run announces. The doubtful jobs are among the counted ones.
-type retryCounts struct{ counted, doubtful, rejected uint64 }
+// retryCounts is what a dry run announces.
+type retryCounts struct {
+	counted, rejected uint64
+	doubtful          bool // a counted job may be rejected
+}
 
 func retryCountsOf(p *glance.Preview) retryCounts {
-	_, doubtful := p.Count("MAY_BE_REJECTED", false)
+	doubtful := strings.Contains(p.Warning, "may be rejected")
 	return retryCounts{counted: p.Jobs, doubtful: doubtful, rejected: p.Rejected}
 }
 
@@ -60,11 +63,11 @@ func TestPreview_AgreesWithTheRetry(t *testing.T) {
 	}{
 		"running compensation": {
 			graphs: []string{chain("job", slowRefund, die)},
-			want:   retryCounts{counted: 1, doubtful: 1}, reason: "is being compensated",
+			want:   retryCounts{counted: 1, doubtful: true}, reason: "is being compensated",
 		},
 		"running compensation of the parent": {
 			graphs: []string{chain("top", slowRefund, children(1, failing, ""))},
-			want:   retryCounts{counted: 1, doubtful: 1}, reason: "compensation has not finished",
+			want:   retryCounts{counted: 1, doubtful: true}, reason: "compensation has not finished",
 		},
 		"stuck compensation of the parent": {
 			graphs: []string{chain("top", noRefund, children(1, failing, ""))},
@@ -72,11 +75,11 @@ func TestPreview_AgreesWithTheRetry(t *testing.T) {
 		},
 		"held key": {
 			graphs: []string{failing, chain("job", call("stall", ""))}, key: key,
-			want: retryCounts{counted: 1, doubtful: 1}, reason: "holds the unique key",
+			want: retryCounts{counted: 1, doubtful: true}, reason: "holds the unique key",
 		},
 		"shared key": {
 			graphs: []string{failsLate, failsLate}, key: key,
-			want: retryCounts{counted: 2, doubtful: 1}, done: 1, reason: "same unique key",
+			want: retryCounts{counted: 2, doubtful: true}, done: 1, reason: "same unique key",
 		},
 		"shared key with a queue": {
 			graphs: []string{failsLate, failsLate}, key: &apiv1.Unique{Key: "k", OnConflict: "wait"},
@@ -87,7 +90,7 @@ func TestPreview_AgreesWithTheRetry(t *testing.T) {
 		},
 		"keep-latest key of a newer job": {
 			graphs: []string{failing, chain("job", call("stall", ""))}, key: latest,
-			want: retryCounts{counted: 1, doubtful: 1}, reason: "holds the unique key",
+			want: retryCounts{counted: 1, doubtful: true}, reason: "holds the unique key",
 		},
 		"key of one family": {
 			graphs: []string{chain("top", children(2, failsLate, `"tolerate":1`))}, key: key,

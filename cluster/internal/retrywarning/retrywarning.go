@@ -20,9 +20,6 @@ const IfCompensated = "once its compensation has finished, "
 // MayBeRejected begins the TEXT, or its last part, for a job whose outcome depends on timing.
 const MayBeRejected = "this retry may be rejected: "
 
-// KindMayBeRejected is the apiv1.BulkEffect.Kind that counts those jobs.
-const KindMayBeRejected = "MAY_BE_REJECTED"
-
 // Combine returns the warning that stands for both. If isRetry, it also names other jobs.
 func Combine(earlier, later string, isRetry bool) string {
 	if isRetry {

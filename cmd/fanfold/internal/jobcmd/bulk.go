@@ -23,9 +23,6 @@ import (
 // maxBulkRate is the highest number that --rate accepts.
 const maxBulkRate = 100_000
 
-// mayBeRejected is the kind of effect for the counted jobs whose retry depends on timing.
-const mayBeRejected = "MAY_BE_REJECTED"
-
 // bulkAction is a subcommand of `fanfold bulk` that changes jobs.
 type bulkAction struct {
 	name      string
@@ -206,7 +203,7 @@ func (r *bulkRun) run(ctx context.Context) error {
 			r.app.Note("%d jobs would be rejected; the last: %s", found.Rejected, output.Plain(found.Rejection))
 		}
 		summary := "%d jobs would be %s"
-		if _, doubtful := found.Count(mayBeRejected, false); doubtful > 0 {
+		if r.name == "retry" && found.Warned > 0 { // one of the warnings may be of a rejection
 			summary = "up to " + summary
 		}
 		return r.app.PrintPreview(cli.PreviewOf(found), summary, found.Changed(), r.done)
