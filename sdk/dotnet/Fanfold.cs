@@ -636,8 +636,9 @@ internal sealed class Connection : IDisposable
     {
         var began = Environment.TickCount64;
         var size = body?.Length ?? 0;
-        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel);
-        limit.CancelAfter(5000 + size / 1000 + (isResult ? uplink.AllowanceMs(size) : 0));
+        var (allowanceMs, abandoned) = isResult ? uplink.Begin(size) : default;
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
+        limit.CancelAfter(5000 + size / 1000 + allowanceMs);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
@@ -660,7 +661,8 @@ internal sealed class Connection : IDisposable
         }
         finally
         {
-            if (!cancel.IsCancellationRequested) uplink.Note(size, began, timedOut: limit.IsCancellationRequested);
+            var wasStopped = cancel.IsCancellationRequested || abandoned.IsCancellationRequested;
+            if (!wasStopped) uplink.Note(size, began, timedOut: limit.IsCancellationRequested);
         }
     }
 
@@ -749,13 +751,17 @@ internal sealed class RetryPace
 // so that a frozen node holds up no result. But on a slow uplink, or one that many uploads share, every
 // try of a large request would time out. So once such requests have done nothing else for a while, they
 // get more time, for as long as they need it.
+//
+// Such a stall can also mean that requests are being lost. So each new try gets twice the time of the one
+// before, and the first ones soon test the route again. If one then passes without need for more time,
+// those that still wait are abandoned.
 internal sealed class Uplink(Func<long> clock)
 {
     private const int LargeRequest = 32 << 10;
     private const int SlowAfterMs = 10_000; // outlasts a failover
     private const int SlowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
-    // The kernel goes on sending what an abandoned try has written, so each one delays the next.
-    private const int AllowanceStepMs = 10_000;
+    // The kernel goes on sending what an abandoned try has written, so few tries may be that short.
+    private const int MinAllowanceMs = 5000; // on top of the usual timeout
     private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
     private const int QuickTryMs = 250; // ends the allowance
     private const int SlowTryMs = 2000; // renews it
@@ -766,11 +772,18 @@ internal sealed class Uplink(Func<long> clock)
     private int stalledSize;
     private int allowanceMs;
     private long slowUntil = long.MinValue;
+    private CancellationTokenSource longTries = new();
 
-    // Returns what to add to the timeout of a try.
-    internal int AllowanceMs(int size)
+    // Returns what to add to the timeout of a new try, and a token that can end the try sooner.
+    internal (int AllowanceMs, CancellationToken Abandoned) Begin(int size)
     {
-        lock (guard) return size < LargeRequest || clock() > slowUntil ? 0 : allowanceMs;
+        lock (guard)
+        {
+            if (size < LargeRequest || clock() > slowUntil) return default;
+            if (timeouts > 0) allowanceMs *= 2;
+            allowanceMs = Math.Clamp(allowanceMs, MinAllowanceMs, MaxAllowanceMs);
+            return (allowanceMs, longTries.Token);
+        }
     }
 
     // Records that a try has just ended.
@@ -787,19 +800,28 @@ internal sealed class Uplink(Func<long> clock)
 
     private void NoteTimeout(int size, long began)
     {
-        if (timeouts == 0) (stalledSince, stalledSize) = (began, size);
+        if (timeouts == 0)
+        {
+            (stalledSince, stalledSize) = (began, size);
+            if (began > slowUntil) allowanceMs = 0;
+        }
         timeouts++;
         if (timeouts < SlowAfterTimeouts || clock() - stalledSince < SlowAfterMs) return;
-        allowanceMs = (int)Math.Min(timeouts * AllowanceStepMs, MaxAllowanceMs);
         slowUntil = clock() + AllowanceLastsMs;
     }
 
     private void NoteAnswer(int size, long began)
     {
         if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
-        timeouts = 0;
         var took = clock() - began;
-        if (took < QuickTryMs) slowUntil = long.MinValue;
+        var wereLost = timeouts >= SlowAfterTimeouts && took < SlowTryMs;
+        timeouts = 0;
+        if (wereLost)
+        {
+            _ = longTries.CancelAsync(); // their continuations must not run under the lock
+            longTries = new();
+        }
+        if (wereLost || took < QuickTryMs) slowUntil = long.MinValue;
         else if (took > SlowTryMs && began < slowUntil) slowUntil = clock() + AllowanceLastsMs;
     }
 }
@@ -834,7 +856,7 @@ internal sealed class ChunkedReport(string session, string space, byte[] lease, 
         return false;
     }
 
-    private static FanfoldException NotFromNode() => new("HTTP", "the response is not from a node") { Status = 200 };
+    internal static FanfoldException NotFromNode() => new("HTTP", "the response is not from a node") { Status = 200 };
 
     private byte[] EncodeReport()
     {
@@ -1028,11 +1050,12 @@ internal sealed class Worker(
     // After an empty request was rejected, no content is blamed for this long. No further one is sent
     // either, so that the report gets the turn of each backend.
     private const int UnreliableMs = 5000;
-    // Chunks are not tried for this long after they were refused, also because of the errors.
+    // Chunks are not tried for this long after they were refused, because a proxy may block a client that
+    // causes many errors.
     private const int ChunksRefusedMs = 60_000;
     // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
     private const int OvertimeMs = 7000;
-    private const int ShutdownMarginMs = 2000; // likewise at the end of a drain
+    private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
     private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
     // On a slow link, a proxy hangs up on a larger request before the worker has read its response 413.
     private const int UsualBodyLimit = 1 << 20;
@@ -1299,8 +1322,9 @@ internal sealed class Worker(
         return await bodyLimit.UploadAsync(of.Context, first, () => PostAsync(of, [report]));
     }
 
-    // Delivers a result that a proxy has rejected as too large, and returns whether a node has answered.
-    // Such results take turns, so that their retries do not add up to exceed a proxy's rate limit.
+    // Delivers a large result whose report a proxy has rejected or left unanswered, and returns whether a
+    // node has answered. Such results take turns, so that their retries do not add up to exceed a proxy's
+    // rate limit.
     private async Task<bool> DeliverInChunksAsync(Running of, Success success)
     {
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token, drainEnding.Token);
@@ -1398,8 +1422,7 @@ internal sealed class Worker(
                 beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), isResult: true);
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
-                var error = new FanfoldException("HTTP", "the response is not from a node") { Status = 200 };
-                return new(false, body.Length, error);
+                return new(false, body.Length, ChunkedReport.NotFromNode());
             }
             pace.Passed();
             return new(rejected.GetArrayLength() == 0, body.Length, null);
@@ -1481,7 +1504,7 @@ internal sealed class Worker(
     {
         if (Interlocked.CompareExchange(ref stoppingSince, Now, long.MaxValue) != long.MaxValue) return;
         _ = TellAsync("drain");
-        drainEnding.CancelAfter((int)Math.Clamp(Connection.Millis(options.Drain) - ShutdownMarginMs, 0, int.MaxValue));
+        drainEnding.CancelAfter((int)Math.Clamp(Connection.Millis(options.Drain) + AfterDrainMs, 0, int.MaxValue));
     }
 
     private async Task ReleaseUnfinishedAsync()
@@ -1492,8 +1515,9 @@ internal sealed class Worker(
             if (!one.KeepsLease) one.Report.TrySetResult(new { one.Task.Lease, release = true });
         }
         var deadline = Now + LeaveTimeout.TotalMilliseconds;
-        while (held.Values.Any(one => !one.KeepsLease) && Now < deadline) await Task.Delay(20);
-        var unreported = held.Values.Where(one => one.Report.Task.IsCompleted).Select(one => one.Task.Job).ToList();
+        var ready = () => held.Values.Where(one => one.Report.Task.IsCompleted);
+        while (ready().Any() && Now < deadline) await Task.Delay(20);
+        var unreported = ready().Select(one => one.Task.Job).ToList();
         if (unreported.Count == 0) return;
         logger.LogWarning(
             "The worker stops with {Count} unreported jobs, which may run again or fail as interrupted: {Jobs}",

@@ -149,6 +149,32 @@ internal static class WorkerTests
         Check.Equal(1, chunks); // a proxy may block a client that causes many errors
     }
 
+    public static async Task AResultThatEndsLateInADrainPassesInChunks(App app)
+    {
+        app.Options.Drain = TimeSpan.FromSeconds(2);
+        await using var proxy = await StartProxy(app, body => body.Length > 500_000 ? 413 : null);
+        var type = app.Handle(new JobType<int>("text"), length =>
+        {
+            app.Lifetime.StopApplication();
+            return new string('x', length);
+        });
+        await app.StartAsync();
+        var result = await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 600_000));
+        Check.Equal(600_000, result?.Length);
+    }
+
+    public static Task AQuickAnswerInAStallAbandonsTheLongTries(App _)
+    {
+        const int Size = 300_000;
+        var uplink = new Uplink(() => 10_000);
+        for (var i = 0; i < 8; i++) uplink.Note(Size, began: 0, timedOut: true);
+        var abandoned = uplink.Begin(Size).Abandoned;
+        Check.Equal(false, abandoned.IsCancellationRequested);
+        uplink.Note(Size, began: 9000, timedOut: false);
+        Check.Equal(true, abandoned.IsCancellationRequested);
+        return Task.CompletedTask;
+    }
+
     public static Task LargeRequestsGetMoreTimeWhileTheLinkIsSlow(App _)
     {
         const int Size = 300_000;
@@ -158,7 +184,7 @@ internal static class WorkerTests
         bool Try(int needsMs)
         {
             var began = now;
-            allowances.Add(uplink.AllowanceMs(Size));
+            allowances.Add(uplink.Begin(Size).AllowanceMs);
             var timeout = 5000 + allowances[^1];
             now += Math.Min(needsMs, timeout);
             uplink.Note(Size, began, timedOut: needsMs > timeout);
@@ -168,7 +194,7 @@ internal static class WorkerTests
         {
             while (!Try(needsMs)) { }
         }
-        Check.Equal([.. new int[8], 80_000, 80_000, 80_000, 0], allowances);
+        Check.Equal([.. new int[8], 5000, 10_000, 20_000, 40_000, 40_000, 40_000, 0], allowances);
         return Task.CompletedTask;
     }
 

@@ -195,13 +195,23 @@ class WorkerTest < FanfoldTest
     chunks = 0
     reject = ->(body) { body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"') && (chunks += 1)) }
     behind_proxy(reject) do |via|
-      worker = via.worker({ "t" => ->(*) { "x" * 600_000 } }, drain: 2)
+      worker = via.worker({ "t" => ->(*) { "x" * 600_000 } }, drain: 0.1)
       thread = Thread.new { worker.run }
       id = client.submit("t", nil)
       eventually { chunks.positive? }
       worker.stop
       thread.join
       assert_equal "FAILURE", client.call("GetJob", id:).dig("job", "state")
+    end
+  end
+
+  def test_a_result_that_ends_late_in_a_drain_passes_in_chunks
+    use_own_namespace
+    behind_proxy(->(body) { 413 if body.size > 500_000 }) do |via|
+      worker = via.worker({ "t" => ->(*) { worker.stop && ("x" * 600_000) } }, drain: 2)
+      id = client.submit("t", nil)
+      worker.run
+      assert_equal 600_000, client.result(id).size
     end
   end
 
@@ -219,7 +229,7 @@ class WorkerTest < FanfoldTest
       retry if waits.size < 20
     end
     Fanfold.stub(:now, -> { now }) { [40, 40, 0, 0].each(&try) }
-    assert_equal [*[0] * 8, 80, 80, 80, 0], waits
+    assert_equal [*[0] * 8, 10, 20, 40, 40, 40, 0], waits
   end
 
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.

@@ -1,12 +1,13 @@
 # frozen_string_literal: true
 
 module Fanfold
-  # Delivers results in chunks that a proxy has rejected as too large, because their work is done. They
+  # Delivers large results in chunks if a proxy has rejected their reports, or left them unanswered. They
   # take turns, so that their retries do not add up to exceed a proxy's rate limit. A job whose result is
   # not delivered in time must fail, or the cluster would run it again.
   class ChunkSender
     PAUSE = 0.25
     TURN_STEP = 0.01
+    CHECK_SECONDS = 0.05 # whether the time is over
     # An error is final if it comes this often both before and after an empty report has passed. That
     # leaves time to find that the link is slow.
     CONFIRMATIONS = 6
@@ -15,8 +16,8 @@ module Fanfold
     # Chunks are not tried for this long after they were refused. A proxy may block a client that
     # causes many errors.
     REFUSED_SECONDS = 60
-    OVERTIME_SECONDS = 5 # the cluster repeats a task that is not reported 10 s after its timeout
-    SHUTDOWN_SECONDS = 2 # at the end of a drain, for the last chunk and the failures
+    OVERTIME_SECONDS = 7 # the cluster repeats a task that is not reported 10 s after its timeout
+    AFTER_DRAIN_SECONDS = 0.5 # the worker waits 2 s for its last reports, which must include the failures
 
     def initialize(namespace, reporter, drain_end)
       @namespace = namespace
@@ -30,26 +31,31 @@ module Fanfold
 
     def fit?(attempt, report) = !refused? && ChunkedReport.fit?(attempt, report)
 
-    # Returns whether a node has answered the report.
+    # Returns whether a node has answered the report. The chunks have a thread of their own, so that no
+    # request, lock or pause outlasts the deadline.
     def deliver(attempt, report)
-      sleep TURN_STEP until (has_turn = @turn.try_lock) || over?(attempt)
-      has_turn && !refused? && send_all(attempt, ChunkedReport.new(attempt, report, @namespace))
+      sender = Thread.new do
+        Thread.current.report_on_exception = false # join raises it
+        @turn.synchronize { !refused? && send_all(attempt, ChunkedReport.new(attempt, report, @namespace)) }
+      end
+      ended = sender.join(CHECK_SECONDS) until ended || over?(attempt)
+      ended&.value
     ensure
-      @turn.unlock if has_turn
+      sender&.kill
     end
 
     private
 
-    def deadline(attempt) = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call - SHUTDOWN_SECONDS].min
+    def deadline(attempt) = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call + AFTER_DRAIN_SECONDS].min
 
     def over?(attempt) = attempt.stopped == :canceled || Fanfold.now > deadline(attempt)
 
     def send_all(attempt, chunked)
       failures = 0
-      until over?(attempt)
+      loop do
         sleep TURN_STEP if @reporter.uploading? # or this thread would take the link again ahead of others
         begin
-          return true if chunked.advance { |*request| @reporter.request(*request, deadline: deadline(attempt)) }
+          return true if chunked.advance { |*request| @reporter.request(*request) }
 
           failures = 0
         rescue Error => e
@@ -62,7 +68,6 @@ module Fanfold
           sleep PAUSE
         end
       end
-      false
     end
 
     def outage?(attempt, error, failures)

@@ -37,9 +37,7 @@ module Fanfold
 
       request = { blob: @blob, index: @sums.size, data: Messages.base64(chunk), result: true }
       response = yield("#{SERVICE}PutChunk", JSON.generate(request), { "X-Fanfold-Namespace" => @namespace })
-      stored = response.is_a?(Hash) && response.key?("index")
-      raise Error.new("HTTP", "the response is not from a node", status: 200) unless stored
-
+      Connection.expect_from_node(response, "index", String)
       @sums << OpenSSL::Digest::SHA256.digest(chunk)
       false
     end

@@ -16,9 +16,9 @@ module Fanfold
       status == 404 || status >= 502 || error.code == "HTTP" || (status != 409 && !REJECTIONS.include?(error.code))
     end
 
-    # A proxy can answer with the status 200 and JSON of its own, which lacks the list that a node sends.
-    def self.expect_from_node(response, list)
-      return if response.is_a?(Hash) && response[list].is_a?(Array)
+    # A proxy can answer with the status 200 and JSON of its own, which lacks the field that a node sends.
+    def self.expect_from_node(response, field, type = Array)
+      return if response.is_a?(Hash) && response[field].is_a?(type)
 
       raise Error.new("HTTP", "the response is not from a node", status: 200)
     end

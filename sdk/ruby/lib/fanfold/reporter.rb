@@ -80,6 +80,8 @@ module Fanfold
                   "#{jobs.first(MAX_NAMED).join(", ")}")
     end
 
+    def idle? = @lock.synchronize { @unanswered.empty? }
+
     # Whether a large request runs or waits.
     def uploading? = !@large_requests.empty?
 
@@ -90,13 +92,10 @@ module Fanfold
       error.nil?
     end
 
-    # Makes one try, and returns the response. A slow link gets no extra time beyond the deadline.
-    def request(path, body, headers = {}, deadline: Float::INFINITY)
+    # Makes one try, and returns the response.
+    def request(path, body, headers = {})
       limited(body.bytesize) do
-        @connection.uplink.measure(body.bytesize) do |allowance|
-          wait = (deadline - Fanfold.now).clamp(0, allowance)
-          @connection.request(path, body, wait:, headers:).last
-        end
+        @connection.uplink.measure(body.bytesize) { |wait| @connection.request(path, body, wait:, headers:).last }
       end
     rescue Error => e
       pause_in_outage(e)

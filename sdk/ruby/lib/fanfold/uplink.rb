@@ -4,13 +4,14 @@ module Fanfold
   # What a worker has learned about the time that its large requests need. The timeout of a try is
   # short, so that a frozen node holds up no result. But on a slow uplink, every try of a large request
   # would time out. So once such requests have done nothing else for a while, they get more time, for as
-  # long as they need it.
+  # long as they need it. Such a stall can also mean that requests are being lost. So that time starts
+  # short, and doubles with each try.
   class Uplink
     LARGE_REQUEST = 32 << 10
     SLOW_AFTER = 10 # outlasts a failover
     SLOW_AFTER_TIMEOUTS = 8 # a proxy hardly chooses one frozen node so often in a row
-    # The kernel goes on sending what an abandoned try has written, so each one delays the next.
-    ALLOWANCE_STEP = 10
+    # The kernel goes on sending what an abandoned try has written, so few tries may be that short.
+    MIN_ALLOWANCE = 10
     MAX_ALLOWANCE = 120 # a node waits no longer for the body of a request
     QUICK_TRY = 0.25 # ends the allowance
     SLOW_TRY = 2 # renews it
@@ -30,7 +31,7 @@ module Fanfold
 
       began = Fanfold.now
       begin
-        yield(began > @slow_until ? 0 : @allowance).tap { note_answer(bytes, began) }
+        yield(began > @slow_until ? 0 : next_allowance).tap { note_answer(bytes, began) }
       rescue Error => e
         e.cause.is_a?(Timeout::Error) ? note_timeout(bytes, began) : note_answer(bytes, began)
         raise
@@ -44,16 +45,23 @@ module Fanfold
 
     private
 
+    def next_allowance
+      @lock.synchronize do
+        @allowance *= 2 if @timeouts.positive?
+        @allowance = @allowance.clamp(MIN_ALLOWANCE, MAX_ALLOWANCE)
+      end
+    end
+
     def note_timeout(bytes, began)
       @lock.synchronize do
         if @timeouts.zero?
           @stalled_since = began
           @stalled_bytes = bytes
+          @allowance = 0 if began > @slow_until
         end
         @timeouts += 1
         next if @timeouts < SLOW_AFTER_TIMEOUTS || Fanfold.now - @stalled_since < SLOW_AFTER
 
-        @allowance = [@timeouts * ALLOWANCE_STEP, MAX_ALLOWANCE].min
         @slow_until = Fanfold.now + ALLOWANCE_LASTS
       end
     end
@@ -62,9 +70,10 @@ module Fanfold
       @lock.synchronize do
         next if @timeouts.positive? && bytes < @stalled_bytes / 2 # it says little about much larger requests
 
-        @timeouts = 0
         took = Fanfold.now - began
-        @slow_until = -Float::INFINITY if took < QUICK_TRY
+        were_lost = @timeouts >= SLOW_AFTER_TIMEOUTS && took < SLOW_TRY
+        @timeouts = 0
+        @slow_until = -Float::INFINITY if were_lost || took < QUICK_TRY
         @slow_until = Fanfold.now + ALLOWANCE_LASTS if took > SLOW_TRY && began < @slow_until
       end
     end

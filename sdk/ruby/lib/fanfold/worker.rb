@@ -176,7 +176,12 @@ module Fanfold
         release(attempt) unless keeps_lease?(attempt)
       end
       deadline = Fanfold.now + RELEASE_WAIT
-      sleep 0.02 until held.all? { |attempt| keeps_lease?(attempt) } || Fanfold.now > deadline
+      sleep 0.02 until all_reported? || Fanfold.now > deadline
+    end
+
+    # An attempt that keeps its lease counts too once its handler has ended.
+    def all_reported?
+      @reporter.idle? && held.all? { |attempt| keeps_lease?(attempt) }
     end
 
     # It does not poll, because a poll could open another session and take new jobs.
