@@ -143,7 +143,9 @@ func (c *connector) failed(ctx context.Context, base string, err error) error {
 	v := c.client.classify(base, err)
 	// STALE means that the session expired before the worker noticed, as after kill -STOP and
 	// -CONT. The next hello opens a new session and drops the held attempts.
-	if v.final && !errors.Is(v.err, ErrLeaseLost) {
+	// A proxy's limit may have been lowered, and the running tasks must not pay for that.
+	mayPass := errors.Is(v.err, ErrLeaseLost) || (c.current != nil && errors.Is(err, wire.ErrBodyTooLarge))
+	if v.final && !mayPass {
 		return v.err
 	}
 	proxyStatus := 0

@@ -51,6 +51,7 @@ type session struct {
 	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
+	oversized      []*apiv1.Report  // see worker_oversized.go
 	uploads        map[fence][]byte // the large results among the reports
 	progress       map[fence]*apiv1.Progress
 	journals       journalQueue
@@ -237,6 +238,7 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 	if r == nil {
 		return // the report was sent twice
 	}
+	s.resumeOversized(r)
 	if !ack.Accepted && isTransient(ack.Code) {
 		s.later = append(s.later, r)
 		return

@@ -132,7 +132,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 func (s *session) resend() {
 	s.beatSent = time.Time{}
 	s.drainSent, s.goodbyeSent = false, false
-	s.waiting, s.later = nil, nil
+	s.waiting, s.later, s.oversized = nil, nil, nil
 	for _, r := range s.reports {
 		s.waiting = append(s.waiting, r)
 	}
@@ -250,6 +250,7 @@ func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
 	}
 	s.waiting = append(s.waiting, s.later...)
 	s.later = nil
+	s.retryOversized()
 	s.journals.waiting, s.journals.later = append(s.journals.waiting, s.journals.later...), nil
 }
 
@@ -410,10 +411,19 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	err := s.worker.client.router.SendWork(p.ctx, p.base, size, send)
-	if divisible && errors.Is(err, wire.ErrBodyTooLarge) {
+	switch {
+	case !errors.Is(err, wire.ErrBodyTooLarge):
+		return err
+	case divisible:
 		return p.sendInParts(m)
+	case len(m.Reports)+len(m.JournalWrites) == 1:
+		s.setAside(m)
+	case len(m.Logs) == 1 && len(m.Logs[0].Lines) > 0:
+		m.Logs = divideLog(m.Logs[0])
+	default:
+		return err
 	}
-	return err
+	return p.Send(m)
 }
 
 // sendInParts sends a message as two. It changes m.

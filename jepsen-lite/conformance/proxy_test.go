@@ -125,6 +125,30 @@ func proxyBodyLimitOfBatch(w *world) {
 	}
 }
 
+// One result is too large for a proxy. It neither ends the worker nor holds up the other results.
+// Its job fails, or the result arrives once the limit is raised.
+func proxyBodyLimitOfResult(w *world) {
+	const limit = 20 << 10
+	var rejected, raised atomic.Bool
+	w.useProxy(proxyFaults{status: http.StatusRequestEntityTooLarge, minBytes: limit, rejects: func(string) bool {
+		rejected.Store(true)
+		return !raised.Load()
+	}})
+	w.startWorkerWithShortLease()
+	text := `"` + strings.Repeat("x", limit) + `"`
+	large := w.submit("echo", text)
+	w.eventually("the proxy rejects the result", rejected.Load)
+	for began := time.Now(); time.Since(began) < time.Second; { // longer than the repeats of a 413
+		w.wantWorking()
+	}
+	raised.Store(true)
+	if got, failure := w.await(large); failure == nil && got != text {
+		w.Errorf("the result has %d bytes, want %d", len(got), len(text))
+	} else if failure != nil && !strings.Contains(failure.Error(), "413") {
+		w.Errorf("the job fails with %v, want the proxy's status", failure)
+	}
+}
+
 // pathCounter counts requests or responses by their path.
 type pathCounter struct {
 	mu     sync.Mutex

@@ -154,6 +154,7 @@ var scenarios = []scenario{
 	{"Proxy", behindProxy, ""},
 	{"ProxyBodyLimits", proxyBodyLimits, embedding},
 	{"ProxyBodyLimitOfBatch", proxyBodyLimitOfBatch, embedding},
+	{"ProxyBodyLimitOfResult", proxyBodyLimitOfResult, embedding},
 	{"RemovedNodeWorker", removedNodeWorker, ""},
 	{"RemovedNodeClient", forEachWait(removedNodeClient), client},
 	{"ShutdownKeeps", shutdownKeeps, embedding},

@@ -168,17 +168,19 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		} else if n%4 == 3 {
 			limit = TryTimeout
 		}
-		limit = max(limit, r.uplink.allowanceFor(size))
+		allowance, worthwhile := r.uplink.begin(size)
 		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
-		stop := timeout.AfterFunc(wait+limit, cancel)
+		stop := timeout.AfterFunc(wait+max(limit, allowance), cancel)
+		stopWatching := context.AfterFunc(worthwhile, cancel)
 		err := request(try, wait)
 		timedOut := !stop() && err != nil
+		abandoned := !stopWatching() && err != nil
 		cancel()
 		if ctx.Err() == nil {
 			r.uplink.note(size, began, timedOut)
 		}
-		if !timedOut || ctx.Err() != nil {
+		if (!timedOut && !abandoned) || ctx.Err() != nil {
 			return err
 		}
 		r.NoteTimeout(base)

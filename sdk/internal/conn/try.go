@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // A leader whose machine has died neither responds nor closes its connections, and a new leader is
@@ -35,10 +37,13 @@ func (r *Router) Try(
 	if timeout >= TryTimeout && r.proxyHung.Load() {
 		timeout += r.timeoutOfTry(base, n) - TryTimeout
 	}
-	timeout = max(timeout, r.uplink.allowanceFor(resultBytes))
+	allowance, worthwhile := r.uplink.begin(resultBytes)
 	began := time.Now()
-	try, cancel := context.WithTimeout(ctx, timeout)
+	try, cancel := context.WithTimeout(ctx, max(timeout, allowance))
 	defer cancel()
+	if allowance > 0 {
+		defer context.AfterFunc(worthwhile, cancel)()
+	}
 	defer r.probeLeader(try, base, probeAfter, cancel)()
 	err := f(try)
 	timedOut := err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil
@@ -48,10 +53,13 @@ func (r *Router) Try(
 	if ctx.Err() == nil {
 		r.uplink.note(resultBytes, began, timedOut)
 	}
-	if errors.Is(err, context.Canceled) && try.Err() != nil && ctx.Err() == nil {
-		return errReplaced
+	switch {
+	case !errors.Is(err, context.Canceled) || try.Err() == nil || ctx.Err() != nil:
+		return err
+	case worthwhile.Err() != nil:
+		return wire.ErrSilent
 	}
-	return err
+	return errReplaced
 }
 
 // NoteAbandoned records that a caller has given up on a try at base. That proves nothing about the

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -8,13 +9,17 @@ import (
 // The timeout of a try is short, so that a frozen node holds up no result. But on a slow uplink, or
 // one that many uploads share, every try of a large request would time out. So once such requests
 // have done nothing else for a while, they get more time, for as long as they need it.
+//
+// Such a stall can also mean that requests are being lost. So each new try gets twice the time of
+// the one before, and the first ones soon test the route again. If one then passes without need for
+// more time, those that still wait are abandoned.
 const (
 	largeRequest = 32 << 10
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 	slowAfter, slowAfterTimeouts = 10 * time.Second, 8
-	// The kernel goes on sending what an abandoned try has written, so each one delays the next.
-	allowanceStep = 10 * time.Second
-	maxAllowance  = 2 * time.Minute // a node waits no longer for the body of a request
+	// The kernel goes on sending what an abandoned try has written, so few tries may be that short.
+	minAllowance = 10 * time.Second
+	maxAllowance = 2 * time.Minute // a node waits no longer for the body of a request
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
 	allowanceLasts    = time.Minute
@@ -28,25 +33,43 @@ type uplink struct {
 	stalledSize  int
 	allowance    time.Duration
 	slowUntil    time.Time
+	longTries    context.Context // ends when they are abandoned; nil before the first
+	abandon      context.CancelFunc
 }
 
 // IsUplinkSlow reports whether large results currently get more time.
-func (r *Router) IsUplinkSlow() bool { return r.uplink.allowanceFor(largeRequest) > TryTimeout }
+func (r *Router) IsUplinkSlow() bool {
+	r.uplink.mu.Lock()
+	defer r.uplink.mu.Unlock()
+	return time.Now().Before(r.uplink.slowUntil)
+}
 
-// allowanceFor returns the least timeout for a try of about size bytes.
-func (u *uplink) allowanceFor(size int) time.Duration {
+// begin returns the least timeout for a new try of about size bytes, and a context that ends if the
+// try must be abandoned sooner.
+func (u *uplink) begin(size int) (time.Duration, context.Context) {
 	if size < largeRequest {
-		return 0
+		return 0, context.Background()
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
 	case time.Now().Before(u.slowUntil):
-		return u.allowance
+		return u.beginLongTry()
 	case u.timeouts >= slowAfterTimeouts: // short tries would only fill the link further
-		return TryTimeout
+		return TryTimeout, context.Background()
 	}
-	return 0
+	return 0, context.Background()
+}
+
+func (u *uplink) beginLongTry() (time.Duration, context.Context) {
+	if u.timeouts > 0 {
+		u.allowance = min(2*u.allowance, maxAllowance)
+	}
+	u.allowance = max(u.allowance, minAllowance)
+	if u.longTries == nil || u.longTries.Err() != nil {
+		u.longTries, u.abandon = context.WithCancel(context.Background())
+	}
+	return u.allowance, u.longTries
 }
 
 // note records that a try of about size bytes has just ended.
@@ -71,10 +94,12 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 	if u.timeouts == 0 {
 		u.stalledSince = began
 		u.stalledSize = size
+		if began.After(u.slowUntil) {
+			u.allowance = 0
+		}
 	}
 	u.timeouts++
 	if u.timeouts >= slowAfterTimeouts && time.Since(u.stalledSince) >= slowAfter {
-		u.allowance = min(time.Duration(u.timeouts)*allowanceStep, maxAllowance)
 		u.slowUntil = time.Now().Add(allowanceLasts)
 	}
 }
@@ -83,10 +108,17 @@ func (u *uplink) noteAnswer(size int, began time.Time) {
 	if u.timeouts > 0 && size < u.stalledSize/2 {
 		return // it says little about much larger requests
 	}
+	stalled := u.timeouts >= slowAfterTimeouts
 	u.timeouts = 0
-	if took := time.Since(began); took < quickTry {
+	switch took := time.Since(began); {
+	case stalled && took < slowTry:
 		u.slowUntil = time.Time{}
-	} else if took > slowTry && began.Before(u.slowUntil) {
+		if u.abandon != nil {
+			u.abandon()
+		}
+	case took < quickTry:
+		u.slowUntil = time.Time{}
+	case took > slowTry && began.Before(u.slowUntil):
 		u.slowUntil = time.Now().Add(allowanceLasts)
 	}
 }

@@ -2,6 +2,7 @@ package conn
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,14 +34,15 @@ func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 		router := &Router{paths: map[string]*path{}}
 		const size, needs = 200 << 10, 100 * time.Second
 		sendWork(t, router, size, needs)
+		defer time.Sleep(time.Second) // the timers of the tries must end
 		if took := sendWork(t, router, size, needs); took != needs {
 			t.Errorf("the next message takes %v, want one try of %v", took, needs)
 		}
-		if got := router.uplink.allowanceFor(100); got != 0 {
+		if got, _ := router.uplink.begin(100); got != 0 {
 			t.Errorf("a small message gets %v more", got)
 		}
 		sendWork(t, router, size, time.Millisecond)
-		if got := router.uplink.allowanceFor(size); got != 0 {
+		if got, _ := router.uplink.begin(size); got != 0 {
 			t.Errorf("on a fast link, a frozen node would hold a message up for %v", got)
 		}
 	})
@@ -59,26 +61,62 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 			try(size, TryTimeout, true)
 			try(size, 3*time.Second, false)
 		}
-		if got := link.allowanceFor(size); got != 0 {
+		if got, _ := link.begin(size); got != 0 {
 			t.Errorf("after single timeouts, the allowance is %v", got)
 		}
 		for range 2 * slowAfterTimeouts {
 			try(size, TryTimeout, true)
 			try(100, TryTimeout, true)
 		}
-		if got := link.allowanceFor(size); got != 0 {
+		if got, _ := link.begin(size); got != 0 {
 			t.Errorf("while small requests time out too, the allowance is %v", got)
 		}
 		for range slowAfterTimeouts {
 			try(size, TryTimeout, true)
 			try(size/4, time.Second, false)
 		}
-		if link.allowanceFor(size) <= TryTimeout {
+		if got, _ := link.begin(size); got <= TryTimeout {
 			t.Error("a smaller request has hidden the stall")
 		}
 		time.Sleep(2 * allowanceLasts)
-		if got := link.allowanceFor(size); got > TryTimeout {
+		if got, _ := link.begin(size); got > TryTimeout {
 			t.Errorf("much later, the allowance is %v", got)
 		}
 	})
+}
+
+// A proxy loses all large requests for a while. That looks like a slow link, but the results must
+// not wait out the time that a slow link would get.
+func TestUplink_LostRequestsDelayResultsAboutAsLongAsTheyAreLost(t *testing.T) {
+	const size, uploads = 256 << 10, 10
+	for _, outage := range []time.Duration{12 * time.Second, 25 * time.Second, 45 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			router := &Router{paths: map[string]*path{}, moved: make(chan struct{})}
+			defer time.Sleep(time.Second) // the timers of the tries must end
+			began := time.Now()
+			send := func(ctx context.Context) error {
+				if time.Since(began) < outage {
+					<-ctx.Done()
+				}
+				time.Sleep(500 * time.Millisecond)
+				return ctx.Err()
+			}
+			var all sync.WaitGroup
+			for range uploads {
+				all.Go(func() {
+					for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send) != nil {
+					}
+				})
+			}
+			all.Go(func() {
+				time.Sleep(11500 * time.Millisecond) // so its try is one of the longest
+				for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
+				}
+			})
+			all.Wait()
+			if took := time.Since(began); took > 2*outage+TryTimeout {
+				t.Errorf("after an outage of %v, the results arrive at %v", outage, took)
+			}
+		})
+	}
 }

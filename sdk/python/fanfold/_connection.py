@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import math
 import random
 import threading
 import time
@@ -20,9 +19,6 @@ _log = logging.getLogger("fanfold")
 _DIRECT_WAIT = 0.25  # for the test of the leader's own address, before a proxy or follower is used
 _RETEST_AFTER = 300.0  # whether a proxy passes streams
 _UNANSWERED_MAX = 3  # hellos that are kept open
-
-_TOO_LARGE_PAUSE = 1.0
-_TOO_LARGE_WARN_EVERY = 30.0
 
 
 class Channel(Protocol):
@@ -65,8 +61,6 @@ class Connection(threading.Thread):
         self._proxy_pause = ProxyPause()
         self._warned_alone = False
         self._proxy = ""  # the address of the latest welcomed channel, if that is a proxy
-        self._reports_too_large = False  # a proxy has rejected reports on the latest channel
-        self._too_large_warning_due = -math.inf
 
     def run(self) -> None:
         try:
@@ -106,9 +100,6 @@ class Connection(threading.Thread):
                 self._warn(e)
             outage_pause = self._outage_pause(proxy_status)
             pause += outage_pause
-            if self._reports_too_large:
-                self._reports_too_large = False
-                pause += min(_TOO_LARGE_PAUSE, self._session.heartbeat)  # a short lease must last
             self._nodes.leave(node)
             redirected = leader and self._nodes.follow(leader) and self._tries < 3
             self._tries = min(self._tries + 1, 4)
@@ -140,18 +131,6 @@ class Connection(threading.Thread):
         elif time.monotonic() - self._alone_since > self._warn_after and not self._session.closed:
             _log.warning("worker %s cannot reach a leader; still retrying: %s", name, why)
             self._warned_alone = True
-
-    def _warn_too_large(self) -> None:
-        """Without this warning, the jobs would seem to hang in their tasks."""
-        now = time.monotonic()
-        if now < self._too_large_warning_due:
-            return
-        self._too_large_warning_due = now + _TOO_LARGE_WARN_EVERY
-        _log.warning(
-            "worker %s cannot deliver its results, because a proxy rejects the request as too "
-            "large; still retrying: raise the proxy's limit, such as nginx's client_max_body_size",
-            self._session.name,
-        )
 
     def _connect(self, node: str, proxied: bool) -> None:
         for release in RELEASES:
@@ -237,11 +216,7 @@ class Connection(threading.Thread):
                     continue
             try:
                 channel.send(message)
-            except (Lost, Refused, Error, ValueError) as e:
-                too_large = isinstance(e, Refused) and e.error._proxy_status == 413
-                if too_large and "reports" in message:
-                    self._reports_too_large = True
-                    self._warn_too_large()
+            except (Lost, Refused, Error, ValueError):
                 channel.interrupt()  # the receiver reports why
                 return
             if message.get("goodbye"):

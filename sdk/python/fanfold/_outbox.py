@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import base64
 import logging
+import math
+import time
 from typing import Any
 
 from ._attempt import Fence, fence_of
 from ._outcome import RELEASE, plain_failure
+from ._values import id_text
 
 _log = logging.getLogger("fanfold")
 
 _MESSAGE_REPORTS = 1000
 _MESSAGE_BYTES = 1 << 20
 _TRY_LATER = ("OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN")
+_WARN_EVERY = 30.0
 
 
 class _Report:
@@ -33,6 +38,8 @@ class Outbox:
         self.unanswered: dict[Fence, _Report] = {}
         self.unsent: list[_Report] = []
         self._deferred: list[_Report] = []  # the leader asked for them later
+        self._oversized: list[_Report] = []  # see set_aside
+        self._warning_due = -math.inf
 
     def post(self, fence: Fence, report: dict[str, Any], log: dict[str, Any] | None = None) -> None:
         self.unanswered[fence] = entry = _Report(report, log)
@@ -41,10 +48,40 @@ class Outbox:
     def resend_all(self) -> None:
         """For a new stream: acknowledgments may have been lost with the previous one."""
         self.unsent, self._deferred = list(self.unanswered.values()), []
+        self._oversized = []
 
     def resend_deferred(self) -> None:
         self.unsent += self._deferred
         self._deferred = []
+        if self._oversized:
+            self._oversized.append(self._oversized.pop(0))
+            self.unsent.append(self._oversized[-1])
+
+    def set_aside(self, report: dict[str, Any]) -> None:
+        """Keeps a report that a proxy rejects as too large, because the limit may be raised.
+
+        Each heartbeat tries only one of them, since a proxy may block a client that causes many
+        errors. If that passes, the others follow.
+        """
+        entry = self.unanswered.get(fence_of(report["fence"]))
+        if entry is None:
+            return
+        entry.log = None  # it went ahead of the report
+        if entry not in self._oversized:
+            self._oversized.append(entry)
+        self._warn_of_oversized(report)
+
+    def _warn_of_oversized(self, report: dict[str, Any]) -> None:
+        """Without this warning, the job would seem to hang in its task."""
+        if time.monotonic() < self._warning_due:
+            return
+        self._warning_due = time.monotonic() + _WARN_EVERY
+        job = base64.b64decode(report["task"]["job"])
+        _log.warning(
+            "a proxy rejects the result of job %s as too large; still retrying: raise the proxy's "
+            "limit, such as nginx's client_max_body_size",
+            id_text(int.from_bytes(job, "big")),
+        )
 
     def take(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
         """The reports and logs for one message."""
@@ -60,6 +97,10 @@ class Outbox:
         entry, code = self.unanswered.get(fence), ack.get("code", "")
         if entry is None:
             return  # the report was sent twice
+        if entry in self._oversized:
+            self._oversized.remove(entry)
+            self.unsent += self._oversized
+            self._oversized = []
         if not ack.get("accepted") and code in _TRY_LATER:
             self._deferred.append(entry)
             return

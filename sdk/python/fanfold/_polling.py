@@ -19,6 +19,15 @@ _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
 _BACKEND_DOWN = (502, 503, 504)
 
 
+def _divide_log(log: Message) -> list[Message]:
+    """Returns a log as smaller ones. A single line is dropped."""
+    lines = log["lines"]
+    if len(lines) == 1:
+        return [{**log, "lines": [], "dropped": log["dropped"] + 1}]
+    half = len(lines) // 2
+    return [{**log, "lines": lines[:half]}, {**log, "lines": lines[half:], "dropped": 0}]
+
+
 class Polling:
     """`receive` polls, and `send` delivers its own response to the session.
 
@@ -50,9 +59,13 @@ class Polling:
         try:
             response = self._nodes.body_limit.confirm(size, call) if reports else call()
         except Refused as e:
-            if not divisible or e.error._proxy_status != 413:
+            has_lines = any(log["lines"] for log in logs)
+            if e.error._proxy_status != 413 or not (divisible or reports or has_lines):
                 raise
-            self._send_in_parts(message)
+            if divisible:
+                self._send_in_parts(message)
+            else:
+                self.send(self._reduce(message))
             return
         with session.lock:
             session.receive(response)
@@ -76,6 +89,14 @@ class Polling:
         half = (len(items) + 1) // 2
         self.send({part: items[:half]})
         self.send({**message, part: items[half:]})
+
+    def _reduce(self, message: Message) -> Message:
+        """Returns what to send in place of a message whose only report or log is too large."""
+        if message.get("logs"):
+            return {**message, "logs": _divide_log(message["logs"][0])}
+        with self._session.lock:
+            self._session.set_aside(message["reports"][0])
+        return {**message, "reports": []}
 
     def receive(self) -> Message:
         """The caller must have given the previous result to the session, or it comes again."""
@@ -119,7 +140,7 @@ class Polling:
             raise Lost(EOFError("the channel is closed"), False)
         nodes, polls = self._nodes, method == "PollWork"
         uploaded = 0 if polls else len(body)
-        conn.sock.settimeout(max(timeout, nodes.uplink.allowance(uploaded)))
+        conn.sock.settimeout(max(timeout, nodes.uplink.begin(uploaded)))
         try:
             with nodes.uplink.measure(uploaded):
                 answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)

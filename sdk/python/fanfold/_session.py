@@ -104,6 +104,9 @@ class Session:
         # Where the two differ, "session" is a secret.
         _log.info("worker %s is connected, session %s", self.name, w.get("id", self.id))
 
+    def set_aside(self, report: Message) -> None:
+        self._work.outbox.set_aside(report)
+
     def receive(self, m: Message) -> bool:
         """Applies a WorkResponse. It returns False if the worker must reconnect."""
         work, now = self._work, time.monotonic()

@@ -86,7 +86,10 @@ def base(doc: bytes) -> str:
 
 def new_id() -> str:
     """A new job id (a ULID)."""
-    n = (int(time.time() * 1000) & (1 << 48) - 1) << 80 | secrets.randbits(80)
+    return id_text((int(time.time() * 1000) & (1 << 48) - 1) << 80 | secrets.randbits(80))
+
+
+def id_text(n: int) -> str:
     return "".join(_ULID[n >> shift & 31] for shift in range(125, -1, -5))
 
 

@@ -233,7 +233,7 @@ class Nodes:
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
         self.body_limit = BodyLimit()
-        self.uplink = Uplink()
+        self.uplink = Uplink(TRY_TIMEOUT)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         self.holders: set[object] = set()  # sessions that need connections even after close
@@ -391,6 +391,8 @@ class Nodes:
         """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
         began = time.monotonic()
+        sock = conn.sock
+        self.uplink.watch(len(body), sock)
         try:
             conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
@@ -402,6 +404,8 @@ class Nodes:
                 self.timed_out(node)
                 self.uplink.timed_out(len(body), began)
             raise Lost(e, True) from e
+        finally:
+            self.uplink.unwatch(sock)
         if len(answer) > _ANSWER_MAX:
             conn.close()
             raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))
@@ -432,7 +436,7 @@ class Nodes:
             limit = min(left, wait + self.try_timeout())
             if not result_wanted:
                 return json.loads(self.post(node, method, body, limit))
-            limit = max(limit, self.uplink.allowance(len(body)))
+            limit = max(limit, self.uplink.begin(len(body)))
             post = functools.partial(self.post, node, method, body, limit)
             with self.uplink.measure(len(body)):
                 return json.loads(self.body_limit.confirm(len(body), post))

@@ -254,10 +254,36 @@ test("logs are not repeated after a 502, since the node may have stored them", a
   assert.deepEqual(sent, [[1, 1]]);
 });
 
-test("reports that stay too large are resent once a second, with a warning every 30 s", async (t) => {
-  const rounds = 35;
-  const { warnings, pauses } = await deliver(t, rounds + 3);
-  assert.deepEqual(pauses, Array(rounds).fill([200, 1000]).flat());
-  assert.equal(warnings.length, 2);
-  assert.match(warnings[0], /raise the proxy's limit/);
+test("a report that stays too large is set aside, and the rest of its message is sent", async (t) => {
+  mockClock(t);
+  const [received, aside] = [[], []];
+  const nodes = await serve(t, (_method, body) => {
+    const { logs, reports, drain } = SendWorkRequest.decode(body).work;
+    const texts = logs.flatMap((log) => log.lines.map((line) => line.text));
+    if (reports.length > 0 || texts.length > 1 || texts.includes("long")) return [413];
+    received.push(...texts, ...logs.filter((log) => log.dropped).map((log) => log.dropped), ...(drain ? ["drain"] : []));
+    return [200];
+  });
+  const session = { nodes, key: 1n, receive() {}, setAside: (one) => aside.push(one) };
+  const log = { fence: "F", task: "T", lines: ["a", "long", "b"].map((text) => ({ text })) };
+  await new PollChannel(session, nodes.pick(), {}, () => {}).send({ logs: [log], reports: [report], drain: true });
+  assert.deepEqual({ received, aside }, { received: ["a", 1, "b", "drain"], aside: [report] });
+});
+
+test("a heartbeat tries one report that was set aside, and the others follow it", (t) => {
+  mockClock(t);
+  const warnings = [];
+  const outbox = new Outbox({}, ([, text]) => warnings.push(text), () => {});
+  const take = () => outbox.take(false).reports.map(({ fence }) => fence);
+  for (const fence of ["A", "B", "C"]) outbox.report({ fence, task: "T", job: `J${fence}` }, "1");
+  for (const fence of take()) outbox.setAside({ fence });
+  outbox.resend(false);
+  assert.deepEqual(take(), ["A"]);
+  outbox.setAside({ fence: "A" });
+  outbox.resend(false);
+  assert.deepEqual(take(), ["B"]);
+  outbox.acknowledge({ fence: "B", accepted: true });
+  assert.deepEqual(take(), ["C", "A"]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /job JA .* raise the proxy's limit/);
 });

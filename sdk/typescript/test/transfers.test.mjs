@@ -60,7 +60,23 @@ test("an upload gets more time while the link is slow", async (t) => {
   await upload();
   needs = 1;
   await upload();
-  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 80, 80, 80, 5]);
+  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 10, 20, 40, 80, 80, 80, 5]);
+});
+
+test("a quick answer in a stall abandons the long tries", async (t) => {
+  let ms = 0;
+  t.mock.method(process, "uptime", () => ms / 1000);
+  const { uplink } = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  const timeOut = async (timeout) => {
+    ms += timeout;
+    throw new Error("no response");
+  };
+  for (let i = 0; i < 8; i++) await assert.rejects(uplink.measure(200_000, 5000, timeOut));
+  let abandoned;
+  void uplink.measure(200_000, 5000, (_timeout, signal) => new Promise(() => (abandoned = signal)));
+  assert.equal(abandoned.aborted, false);
+  await uplink.measure(200_000, 5000, async () => {});
+  assert.equal(abandoned.aborted, true);
 });
 
 test("a large report of a polling worker gets more time while the link is slow", async (t) => {
@@ -80,7 +96,7 @@ test("a large report of a polling worker gets more time while the link is slow",
   for (let i = 0; i < 7; i++) await assert.rejects(channel.send({ reports }));
   nodes.uplink.silent(100); // so a node was to blame
   for (let i = 0; i < 9; i++) await assert.rejects(channel.send({ reports }));
-  assert.equal(silence(), 80_000);
+  assert.equal(silence(), 10_000);
 });
 
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {

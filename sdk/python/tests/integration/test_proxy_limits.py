@@ -6,6 +6,7 @@ import http.client
 import http.server
 import os
 import select
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,19 @@ from unittest import mock
 
 import pytest
 
-from fanfold import Client, JobFailed, Retry, Worker, _connection, _proxy_pause, _wire, task
+from fanfold import (
+    Client,
+    JobFailed,
+    Retry,
+    Worker,
+    _attempt,
+    _connection,
+    _outbox,
+    _proxy_pause,
+    _uplink,
+    _wire,
+    task,
+)
 from fanfold._values import INLINE_MAX
 from fanfold.testing import running_worker
 
@@ -81,7 +94,7 @@ def proxy(fanfold_node, fanfold_client, monkeypatch):
     client = Client(f"127.0.0.1:{server.server_port}", namespace=fanfold_client.namespace)
     with server, client:
         try:
-            with running_worker(Worker(client, [text], drain=1)):
+            with running_worker(Worker(client, [text], drain=1, lease=3)):
                 yield server
         finally:
             server.shutdown()
@@ -289,16 +302,48 @@ def test_a_rejected_upload_follows_the_retry_policy(proxy):
     assert proxy.rejected == {"PutChunk": 3 + 3}
 
 
-def test_rejected_reports_wait_for_a_higher_limit(proxy, clock, eventually, caplog):
+def test_rejected_reports_wait_for_a_higher_limit(proxy, eventually, caplog):
     def warnings():
-        return sum("raise the proxy's limit" in message for message in caplog.messages)
+        return [message for message in caplog.messages if "raise the proxy's limit" in message]
 
     proxy.rule = reject_large
     job = proxy.submit(INLINE)
-    eventually(lambda: clock.pauses.count(1.0) >= 3)
-    assert warnings() == 1
-    clock.skipped = 30.0
-    eventually(lambda: warnings() == 2)
+    eventually(warnings)
+    assert proxy.submit(1).result(30) == "x"
+    assert [job.id in warning for warning in warnings()] == [True]
     proxy.rule = lambda *_: None
     assert job.result(30) == "x" * INLINE
-    assert proxy.runs == [INLINE]
+    assert proxy.runs == [INLINE, 1]
+
+
+def test_a_heartbeat_tries_one_rejected_report_and_the_others_follow_it():
+    outbox = _outbox.Outbox()
+    reports = [{"fence": {"index": str(n)}, "task": {"job": "AA=="}} for n in range(3)]
+    for report in reports:
+        outbox.post(_attempt.fence_of(report["fence"]), report, {"lines": []})
+    for report in outbox.take()[0]:
+        outbox.set_aside(report)
+    outbox.resend_deferred()
+    assert outbox.take() == (reports[:1], [])
+    outbox.set_aside(reports[0])
+    outbox.resend_deferred()
+    assert outbox.take() == (reports[1:2], [])
+    outbox.acknowledge({"fence": reports[1]["fence"], "accepted": True})
+    assert outbox.take() == ([reports[2], reports[0]], [])
+
+
+def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):
+    monkeypatch.setattr(_uplink, "_SLOW_AFTER", 0.0)
+    uplink = _uplink.Uplink(5.0)
+    for _ in range(8):
+        with contextlib.suppress(OSError), uplink.measure(CHUNKED):
+            raise OSError from TimeoutError()
+    assert [uplink.begin(CHUNKED) for _ in range(6)] == [10, 20, 40, 80, 120, 120]
+    waiting, silent = socket.socketpair()
+    with waiting, silent:
+        waiting.settimeout(20)
+        uplink.watch(CHUNKED, waiting)
+        with uplink.measure(CHUNKED):
+            pass
+        assert waiting.recv(1) == b""
+    assert uplink.begin(CHUNKED) == 0

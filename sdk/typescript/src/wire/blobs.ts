@@ -20,7 +20,8 @@ export async function upload(
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
     const attempt = (node: string, timeout: number): Promise<Buffer> => {
-      const put = (limit: number): Promise<Buffer> => nodes.post(node, "PutChunk", request, limit);
+      const put = (limit: number, abandoned?: AbortSignal): Promise<Buffer> =>
+        nodes.post(node, "PutChunk", request, limit, false, abandoned);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
       if (!result) return put(timeout);
       return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, timeout, put));

@@ -54,7 +54,7 @@ export class Nodes {
   hasSession = false;
   readonly namespace: string;
   readonly bodyLimit = new BodyLimit();
-  readonly uplink = new Uplink();
+  readonly uplink = new Uplink(tryTimeout(0));
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;
@@ -164,10 +164,18 @@ export class Nodes {
   }
 
   /** Makes one try of a call. It fails when the node has been silent for `timeout`. */
-  async post(node: string, method: string, body: Buffer | string, timeout: number, background = false): Promise<Buffer> {
+  async post(
+    node: string,
+    method: string,
+    body: Buffer | string,
+    timeout: number,
+    background = false,
+    abandoned?: AbortSignal,
+  ): Promise<Buffer> {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
     const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
     const timer = abortWhenSilent(request, timeout, () => this.uplink.silent(body.length));
+    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, unlike to a later request")));
     try {
       const response = await this.response(node, request.end(body));
       if (response.headers["fanfold-follower"]) this.#lookForLeader(node);

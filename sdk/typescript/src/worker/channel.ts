@@ -3,7 +3,7 @@
 import { now } from "../duration";
 import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, readBody } from "../wire/connect";
-import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
+import { type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
 import type { Session } from "./session";
@@ -52,6 +52,13 @@ export class StreamChannel implements Channel {
   }
 }
 
+/** Returns a log as smaller ones. A single line is dropped. */
+function divideLog({ lines = [], dropped = 0, ...place }: TaskLog): TaskLog[] {
+  if (lines.length === 1) return [{ ...place, dropped: dropped + 1 }];
+  const half = Math.floor(lines.length / 2);
+  return [{ ...place, dropped, lines: lines.slice(0, half) }, { ...place, lines: lines.slice(half) }];
+}
+
 /** For proxies that pass only complete requests. A failed request breaks it like a stream. */
 export class PollChannel implements Channel {
   answered = false;
@@ -85,14 +92,18 @@ export class PollChannel implements Channel {
   async send(work: WorkRequest): Promise<void> {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
-    const call = (): Promise<WorkResponse> => this.#sendWork(request, Boolean(work.logs?.length));
-    const reports = work.reports ?? [];
+    const { reports = [], logs = [] } = work;
+    const call = (): Promise<WorkResponse> => this.#sendWork(request, logs.length > 0);
     let response: WorkResponse;
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (reports.length + (work.logs?.length ?? 0) < 2 || !isOverBodyLimit(error)) throw error;
-      return this.#sendInParts(work);
+      if (!isOverBodyLimit(error)) throw error;
+      if (reports.length + logs.length > 1) return this.#sendInParts(work);
+      if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
+      if (!reports[0]) throw error;
+      session.setAside(reports[0]);
+      return this.send({ ...work, reports: [] });
     }
     session.receive(response);
     if (work.goodbye) this.close();
@@ -104,7 +115,10 @@ export class PollChannel implements Channel {
    */
   async #sendWork(request: Buffer, hasLogs: boolean): Promise<WorkResponse> {
     const { uplink } = this.session.nodes;
-    const send = (silence: number): Promise<WorkResponse> => this.#call("SendWork", request, silence);
+    const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
+      abandoned?.addEventListener("abort", this.onSilence);
+      return this.#call("SendWork", request, silence);
+    };
     try {
       return await uplink.measure(request.length, usualSilence, send);
     } catch (error) {

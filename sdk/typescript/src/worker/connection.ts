@@ -5,7 +5,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
-import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, isTransient } from "../wire/connect";
 import type { WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, tryTimeout } from "../wire/nodes";
@@ -21,8 +20,6 @@ const retestBuffering = 300_000;
 const outageWarning = 5000;
 const rejectionPause = 1000;
 const goodbyeTimeout = 2000; // without an answer, the session ends by its TTL
-const bodyLimitPause = 1000;
-const bodyLimitWarnEvery = 30_000;
 
 /** A channel from its hello on. */
 class Link {
@@ -59,7 +56,6 @@ export class Connection implements Listener {
   #finish = (): void => {};
   #flush: "soon" | "later" | undefined;
   #goodbyeTimer: NodeJS.Timeout | undefined;
-  #nextBodyLimitWarning = 0;
 
   constructor(readonly session: Session, readonly nodes: Nodes) {
     session.listener = this;
@@ -249,29 +245,15 @@ export class Connection implements Listener {
     const link = this.#link;
     if (!link || link.sending) return;
     link.sending = true;
-    let message: WorkRequest | undefined;
     try {
+      let message: WorkRequest | undefined;
       while (!link.closed && !link.error && (message = this.session.take())) {
         await link.channel.send(message);
         if (message.goodbye && link.channel instanceof PollChannel) this.#finish();
       }
     } catch (error) {
-      if (message?.reports?.length && isOverBodyLimit(error)) await this.#pauseAtBodyLimit();
       this.#fail(link, error);
     }
     link.sending = false;
-  }
-
-  /**
-   * The next link sends the same reports, so without a pause the worker would reconnect in a busy
-   * loop until the limit is raised. Polls continue meanwhile, and renew the lease.
-   */
-  async #pauseAtBodyLimit(): Promise<void> {
-    if (now() >= this.#nextBodyLimitWarning) {
-      this.#nextBodyLimitWarning = now() + bodyLimitWarnEvery;
-      const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
-      this.session.post(["warn", `a proxy rejects results as too large, and the worker keeps trying: ${advice}`]);
-    }
-    await sleep(bodyLimitPause);
   }
 }

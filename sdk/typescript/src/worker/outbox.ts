@@ -16,6 +16,7 @@ const maxSessionLog = 2 << 20;
 
 const uploadWarnAfter = 15_000; // longer than a failover
 const uploadWarnEvery = 60_000;
+const oversizedWarnEvery = 30_000;
 
 export interface Place {
   fence: string;
@@ -32,7 +33,7 @@ interface Entry {
   uploads: number;
   /** Set if the application wants to know of the acknowledgment. */
   ticket: Ticket | undefined;
-  state: "unsent" | "sent" | "deferred" | "uploading";
+  state: "unsent" | "sent" | "deferred" | "oversized" | "uploading";
 }
 
 interface Log extends Place {
@@ -46,6 +47,9 @@ const sizeOf = (text = ""): number => Buffer.byteLength(text) + 24;
 export class Outbox {
   readonly #entries = new Map<string, Entry>();
   #unsent: Entry[] = [];
+  /** See `setAside`. The one that has waited longest is first. */
+  readonly #oversized = new Set<Entry>();
+  #nextOversizedWarning = 0;
   readonly #logs = new Map<string, Log>();
   #logSize = 0;
   readonly #progress = new Map<string, Progress>();
@@ -75,6 +79,7 @@ export class Outbox {
     const entry: Entry = { job, report, log: this.forget(fence), uploads: 0, ticket, state: "uploading" };
     const stuck = this.#entries.get(fence); // the report of a stuck handler is followed by another
     entry.ticket ??= stuck?.ticket;
+    if (stuck) this.#oversized.delete(stuck);
     this.#entries.set(fence, entry);
     if (typeof outcome === "string" && exceeds(outcome, maxInline)) {
       entry.large = outcome;
@@ -116,6 +121,29 @@ export class Outbox {
     for (const entry of this.#entries.values()) {
       if (entry.state === "deferred" || (all && entry.state === "sent")) this.#queue(entry);
     }
+    this.#resendOversized(all ? Infinity : 1);
+  }
+
+  /**
+   * Keeps a report that a proxy rejects as too large, because the limit may be raised. Each heartbeat tries only
+   * one of them, since a proxy may block a client that causes many errors. If that passes, the others follow.
+   */
+  setAside({ fence = "" }: Report): void {
+    const entry = this.#entries.get(fence);
+    if (entry?.state !== "sent") return;
+    entry.state = "oversized";
+    entry.log = undefined; // it went ahead of the report
+    this.#oversized.delete(entry);
+    this.#oversized.add(entry);
+    if (now() < this.#nextOversizedWarning) return;
+    this.#nextOversizedWarning = now() + oversizedWarnEvery;
+    const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
+    this.post(["warn", `a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`]);
+  }
+
+  #resendOversized(most: number): void {
+    const waiting = [...this.#oversized].filter((entry) => entry.state === "oversized");
+    for (const entry of waiting.slice(0, most)) this.#queue(entry);
   }
 
   /** Returns as much as fits into one message. Running attempts contribute only with `updates`. */
@@ -149,6 +177,7 @@ export class Outbox {
   acknowledge({ fence, accepted, code, message, dead }: Ack): void {
     const entry = this.#entries.get(fence);
     if (entry?.state !== "sent") return; // it answers an earlier report
+    if (this.#oversized.delete(entry)) this.#resendOversized(Infinity);
     if (!accepted && isTransient(code)) {
       entry.state = "deferred";
     } else if (!accepted && code === "NOT_FOUND" && entry.uploads === 1) {

@@ -5,7 +5,7 @@ import { after, now } from "../duration";
 import type { StopKind } from "../errors";
 import { download } from "../wire/blobs";
 import { asFanfoldError, isTransient } from "../wire/connect";
-import type { Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
+import type { Assignment, Hello, Report, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
 import type { Nodes } from "../wire/nodes";
 import { Lane } from "./lane";
 import { Outbox, type Place } from "./outbox";
@@ -350,6 +350,10 @@ export class Session {
   #leave(): void {
     this.leaving = true;
     this.#wake();
+  }
+
+  setAside(report: Report): void {
+    this.#outbox.setAside(report);
   }
 
   heartbeat(): void {
