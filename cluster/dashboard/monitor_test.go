@@ -95,8 +95,9 @@ func TestPages_OutsideTheScopeAreForbidden(t *testing.T) {
 func TestBulk_Selection(t *testing.T) {
 	n, at := serve(t)
 	for query, want := range map[string]string{
-		"do=retry&job=gone&job=" + id: "1 job will be retried", "do=cancel&job=" + id: "Select at least one job",
-		"do=retry&state=FAILURE": "Select at least one job",
+		"do=retry&job=gone&job=" + id: "Up to 1 job will be retried",
+		"do=cancel&job=" + id:         "Select at least one job",
+		"do=retry&state=FAILURE":      "Select at least one job",
 	} {
 		if _, body := get(t, at+"bulk?selected=1&"+query); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", query, body)

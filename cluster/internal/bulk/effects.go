@@ -28,14 +28,11 @@ const (
 	// maxCarried is how many counted families one page passes to the next.
 	maxCarried = 2048
 	idBytes    = len(fsm.JobID{})
-	// warnedBit is set in the carried number of reads once a page of a retry has had a warning.
-	warnedBit = 1 << 31
 )
 
 // effects finds the consequences of an action, for one page of a preview.
 type effects struct {
 	*Selection
-	view   *fsm.View
 	res    *apiv1.BulkEffects
 	counts map[effectKey]*apiv1.BulkCount
 
@@ -43,11 +40,9 @@ type effects struct {
 	readLimit uint64                // of the current walk
 	samples   map[effectKey]*sample // by the job at which a walk starts; without a kind
 	sampling  *sample               // of the current walk, or nil
-	counted   map[fsm.JobID]bool    // parents whose failure is accounted for, or see claimKey
+	counted   map[fsm.JobID]bool    // parents whose failure is accounted for
 	families  []byte                // the IDs of the highest of them, for the next page
 	passesKey bool                  // the current job has that effect
-
-	warnedEarlier bool // see warnedBit
 }
 
 type effectKey struct {
@@ -68,9 +63,9 @@ type sample struct {
 }
 
 // newEffects continues from the field counted of the previous page, which finish has written.
-func newEffects(s *Selection, v *fsm.View, carried []byte) (*effects, error) {
+func newEffects(s *Selection, carried []byte) (*effects, error) {
 	e := &effects{
-		Selection: s, view: v, res: new(apiv1.BulkEffects), counts: map[effectKey]*apiv1.BulkCount{},
+		Selection: s, res: new(apiv1.BulkEffects), counts: map[effectKey]*apiv1.BulkCount{},
 		samples: map[effectKey]*sample{}, counted: map[fsm.JobID]bool{},
 	}
 	if len(carried) == 0 {
@@ -79,9 +74,7 @@ func newEffects(s *Selection, v *fsm.View, carried []byte) (*effects, error) {
 	if len(carried)%idBytes != 4 || len(carried) > 4+maxCarried*idBytes {
 		return nil, invalid("invalid counted: use the value from the previous response")
 	}
-	head := binary.BigEndian.Uint32(carried)
-	e.reads = uint64(head &^ warnedBit)
-	e.warnedEarlier = head&warnedBit != 0
+	e.reads = uint64(binary.BigEndian.Uint32(carried))
 	e.families = slices.Clone(carried[4:])
 	for id := range slices.Chunk(e.families, idBytes) {
 		e.counted[fsm.JobID(id)] = true
@@ -91,20 +84,10 @@ func newEffects(s *Selection, v *fsm.View, carried []byte) (*effects, error) {
 }
 
 // finish passes on the number of reads so far, followed by the latest families.
-func (e *effects) finish(warned bool) *apiv1.BulkEffects {
-	head := uint32(min(e.reads, math.MaxInt32))
-	if e.Action == fsmpb.Bulk_RETRY && (warned || e.warnedEarlier) {
-		head |= warnedBit
-	}
+func (e *effects) finish() *apiv1.BulkEffects {
 	latest := e.families[max(0, len(e.families)-maxCarried*idBytes):]
-	e.res.Counted = append(binary.BigEndian.AppendUint32(nil, head), latest...)
+	e.res.Counted = append(binary.BigEndian.AppendUint32(nil, uint32(min(e.reads, math.MaxInt32))), latest...)
 	return e.res
-}
-
-// carry marks an ID as counted, in this page and the following ones.
-func (e *effects) carry(id fsm.JobID) {
-	e.counted[id] = true
-	e.families = append(e.families, id[:]...)
 }
 
 func (e *effects) note(kind string, c fsm.Candidate, s share) {
@@ -254,7 +237,7 @@ func (e *effects) failAbove(c fsm.Candidate) {
 			return
 		}
 		if detached || !more { // no walk from higher up comes here
-			e.carry(parent.ID)
+			e.families = append(e.families, parent.ID[:]...)
 			s := share{weight: 1, ifParentFails: true}
 			e.note(glance.ParentFails, parent, share{weight: 1})
 			e.noteEnd(parent, s)
@@ -270,11 +253,7 @@ func (e *effects) retryBelow(c fsm.Candidate, s share) {
 	e.eachChild(c, s, func(child fsm.Candidate, s share, detached bool) {
 		lacksResult := child.State() != fsm.JobSuccess || child.Compensated()
 		hasOwnTurn := detached && e.selects(child)
-		if !child.State().Ended() || !lacksResult || hasOwnTurn || hasStuckCompensation(child) {
-			return
-		}
-		e.reads++ // MayRetry costs about as much as reading the child
-		if !staysTolerated(child, e.view.MayRetry(child.ID)) {
+		if child.State().Ended() && lacksResult && !hasOwnTurn && !hasStuckCompensation(child) {
 			e.note(glance.JobReached, child, s)
 			e.retryBelow(child, s)
 		}

@@ -1,7 +1,6 @@
 package bulk
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -20,16 +19,10 @@ const maxNamedJobs = 1000
 type page struct {
 	*Selection
 	view      *fsm.View
-	namespace string
 	res       *apiv1.PreviewBulkResponse
 	counts    map[string]*apiv1.BulkCount
 	effects   *effects
 	keepsKeys bool // the cluster has fsm.VersionCancelKeys
-
-	// relatives reads other jobs without disturbing the scan.
-	relatives      func(fsm.JobID, func(fsm.Candidate) bool) (bool, error)
-	retriedParents map[fsm.JobID]bool // the results of retriesAbove, by parent
-	fault          error              // the first error of a read during a callback
 }
 
 // Preview answers one page of a dry run.
@@ -46,12 +39,11 @@ func Preview(
 	// No successful job waits. And a preview that read the inputs of all successful jobs, oldest
 	// first, would run out of time before it reached the jobs that the action changes.
 	s.countsSkipped = !q.GetOperation().GetFilter().GetWaiting() && !s.query.ReadsInputs()
-	p := &page{
+	p := page{
 		Selection: s, res: &apiv1.PreviewBulkResponse{Cutoff: s.cutoffMS}, counts: map[string]*apiv1.BulkCount{},
-		view: v, namespace: namespace, keepsKeys: m.Version() >= fsm.VersionCancelKeys,
-		relatives: v.Summarizer().Test, retriedParents: map[fsm.JobID]bool{},
+		view: v, keepsKeys: m.Version() >= fsm.VersionCancelKeys,
 	}
-	if p.effects, err = newEffects(s, v, q.GetCounted()); err != nil {
+	if p.effects, err = newEffects(s, q.GetCounted()); err != nil {
 		return nil, err
 	}
 	if s.named != nil {
@@ -59,11 +51,8 @@ func Preview(
 	} else {
 		err = p.addScanned(v, q.GetPageToken())
 	}
-	if s.Action == fsmpb.Bulk_RETRY { // rewording is too slow to do for each job
-		p.res.LastRejection = wording.Text(p.res.LastRejection)
-	}
-	p.res.Effects = p.effects.finish(p.res.LastWarning != "")
-	return p.res, cmp.Or(err, p.fault)
+	p.res.Effects = p.effects.finish()
+	return p.res, err
 }
 
 func parsePreview(m *fsm.Machine, namespace string, q *apiv1.PreviewBulkRequest) (*Selection, error) {
@@ -91,7 +80,7 @@ func parsePreview(m *fsm.Machine, namespace string, q *apiv1.PreviewBulkRequest)
 	return s, nil
 }
 
-func (p *page) addScanned(v *fsm.View, token string) (err error) {
+func (p page) addScanned(v *fsm.View, token string) (err error) {
 	var after fsm.JobID
 	if token != "" {
 		if after, err = fsm.ParseJobID(token); err != nil {
@@ -108,15 +97,11 @@ func (p *page) addScanned(v *fsm.View, token string) (err error) {
 }
 
 // addNamed ignores the jobs that the namespace does not have.
-func (p *page) addNamed(v *fsm.View) error {
+func (p page) addNamed(v *fsm.View) error {
 	jobs := v.Summarizer()
 	for id := range p.named {
 		_, err := jobs.Test(id, func(c fsm.Candidate) bool {
-			if !c.Fits(&p.query.Stored) {
-				return false
-			}
-			hasOwnTurn := !p.followsAncestor(c) || p.leftBehind(c)
-			return hasOwnTurn && p.add(c, p.choose(c))
+			return c.Fits(&p.query.Stored) && !p.followsAncestor(c) && p.add(c, p.choose(c))
 		})
 		if err != nil && !errors.Is(err, fsm.ErrNotFound) {
 			return err
@@ -126,8 +111,8 @@ func (p *page) addNamed(v *fsm.View) error {
 }
 
 // add counts a matching job. It is a callback of Selection.scan.
-func (p *page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
-	switch {
+func (p page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
+	switch workflow := c.Workflow(); {
 	case selected == nil:
 		p.res.Skipped++
 		return true
@@ -135,16 +120,23 @@ func (p *page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 		p.res.Rejected++
 		p.res.LastRejection = selected.Rejection
 		return true
-	case p.Action == fsmpb.Bulk_RETRY:
-		p.addRetry(c)
+	case p.Action == fsmpb.Bulk_RETRY && p.rejectsRetry(c):
+		// The operation may reach the job after its compensation has finished.
+		if warning := c.RetryWarning(nil); warning != "" {
+			p.warn(c, retrywarning.IfCompensated+warning)
+		}
 		return true
 	case p.Action == fsmpb.Bulk_DELETE && c.KeptForParent(p.effects.selects):
 		p.res.Rejected++
 		p.res.LastRejection = fmt.Sprintf("job %s is a child of job %s, which may still compensate it",
 			c.ID, c.ParentID())
 		return true
-	case p.applies(c): // otherwise only its descendants change
-		p.count(c)
+	case !p.applies(c): // only its descendants change
+	case p.counts[workflow] == nil:
+		p.counts[workflow] = &apiv1.BulkCount{Workflow: workflow, Jobs: 1, Example: c.ID.String()}
+		p.res.Workflows = append(p.res.Workflows, p.counts[workflow])
+	default:
+		p.counts[workflow].Jobs++
 	}
 	p.addSample(c)
 	passesKey := p.effects.add(c)
@@ -152,17 +144,29 @@ func (p *page) add(c fsm.Candidate, selected *fsmpb.BulkJob) bool {
 	return true
 }
 
-func (p *page) count(c fsm.Candidate) {
-	workflow := c.Workflow()
-	if p.counts[workflow] == nil {
-		p.counts[workflow] = &apiv1.BulkCount{Workflow: workflow, Example: c.ID.String()}
-		p.res.Workflows = append(p.res.Workflows, p.counts[workflow])
+// rejectsRetry counts a job whose compensation is stuck, and reports whether it has. Other
+// obstacles do not count, because they may pass, and the operation waits for some of them.
+func (p page) rejectsRetry(c fsm.Candidate) bool {
+	if !hasStuckCompensation(c) {
+		return false
 	}
-	p.counts[workflow].Jobs++
+	r := p.view.MayRetry(c.ID)
+	if r != nil {
+		p.res.Rejected++
+		p.res.LastRejection = wording.Text(r.Message)
+	}
+	return r != nil
+}
+
+// hasStuckCompensation reports whether the compensation job of a job has failed or was canceled,
+// or a stuck compensation is still owed to the job.
+func hasStuckCompensation(c fsm.Candidate) bool {
+	by, ok := c.CompensationJob()
+	return (ok && by.State().Ended() && by.State() != fsm.JobSuccess) || c.OwedCompensation()
 }
 
 // warn counts a job unless its warning is "".
-func (p *page) warn(c fsm.Candidate, warning string) {
+func (p page) warn(c fsm.Candidate, warning string) {
 	if warning == "" {
 		return
 	}
@@ -173,9 +177,9 @@ func (p *page) warn(c fsm.Candidate, warning string) {
 }
 
 // warning returns what the effects do not say about a selected job, or "".
-func (p *page) warning(c fsm.Candidate, selected *fsmpb.BulkJob, passesKey bool) string {
+func (p page) warning(c fsm.Candidate, selected *fsmpb.BulkJob, passesKey bool) string {
 	switch {
-	case p.Action == fsmpb.Bulk_REWIND:
+	case p.Action == fsmpb.Bulk_RETRY, p.Action == fsmpb.Bulk_REWIND:
 		return c.RetryWarning(selected.From)
 	case passesKey && p.named == nil && !p.keepsKeys:
 		return "until the cluster's upgrade is finished, jobs that wait for its key may run before they are " +

@@ -17,7 +17,7 @@ const (
 )
 
 // addSample shows a counted job's input if the preview has room for it.
-func (p *page) addSample(c fsm.Candidate) {
+func (p page) addSample(c fsm.Candidate) {
 	if p.named != nil { // the caller has chosen these jobs one by one
 		return
 	}

@@ -17,9 +17,6 @@ const (
 // IfCompensated begins the TEXT for a job that is rejected until its compensation has finished.
 const IfCompensated = "once its compensation has finished, "
 
-// MayBeRejected begins the TEXT, or its last part, for a job whose outcome depends on timing.
-const MayBeRejected = "this retry may be rejected: "
-
 // Combine returns the warning that stands for both. If isRetry, it also names other jobs.
 func Combine(earlier, later string, isRetry bool) string {
 	if isRetry {
@@ -85,11 +82,9 @@ func interleave(a, b []string) (both []string) {
 // weight orders the warnings by the harm that the operation does. It relies on the order of
 // fsm.RetryEffects, which has the lighter ones last.
 func weight(warning string) int {
-	const mayNotRun, failsAgain, harmsLater, harms = 0, 1, 2, 3
+	const failsAgain, harmsLater, harms = 0, 1, 2
 	_, text, _ := strings.Cut(warning, ": ")
 	switch {
-	case strings.HasPrefix(text, MayBeRejected):
-		return mayNotRun
 	case strings.HasPrefix(text, "this retry keeps the value that "):
 		return failsAgain
 	case strings.HasPrefix(text, IfCompensated), strings.HasPrefix(text, "this retry cannot resume "):

@@ -203,7 +203,8 @@ func (r *bulkRun) run(ctx context.Context) error {
 			r.app.Note("%d jobs would be rejected; the last: %s", found.Rejected, output.Plain(found.Rejection))
 		}
 		summary := "%d jobs would be %s"
-		if r.name == "retry" && found.Warned > 0 { // one of the warnings may be of a rejection
+		// Whether a retry is rejected depends on other jobs, at the time when the operation reaches it.
+		if r.name == "retry" && found.Changed() > 0 {
 			summary = "up to " + summary
 		}
 		return r.app.PrintPreview(cli.PreviewOf(found), summary, found.Changed(), r.done)
