@@ -638,7 +638,7 @@ internal sealed class Connection : IDisposable
         var size = body?.Length ?? 0;
         var (allowanceMs, abandoned) = isResult ? uplink.Begin(size) : default;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
-        limit.CancelAfter(5000 + size / 1000 + allowanceMs);
+        limit.CancelAfter(Math.Max(5000, allowanceMs) + size / 1000);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
@@ -752,16 +752,13 @@ internal sealed class RetryPace
 // try of a large request would time out. So once such requests have done nothing else for a while, they
 // get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So each new try gets twice the time of the one
-// before, and the first ones soon test the route again. If one then passes without need for more time,
-// those that still wait are abandoned.
+// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
+// stall has lasted, and is abandoned if another one shows that the link is fast.
 internal sealed class Uplink(Func<long> clock)
 {
     private const int LargeRequest = 32 << 10;
     private const int SlowAfterMs = 10_000; // outlasts a failover
     private const int SlowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
-    // The kernel goes on sending what an abandoned try has written, so few tries may be that short.
-    private const int MinAllowanceMs = 5000; // on top of the usual timeout
     private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
     private const int QuickTryMs = 250; // ends the allowance
     private const int SlowTryMs = 2000; // renews it
@@ -774,16 +771,10 @@ internal sealed class Uplink(Func<long> clock)
     private long slowUntil = long.MinValue;
     private CancellationTokenSource longTries = new();
 
-    // Returns what to add to the timeout of a new try, and a token that can end the try sooner.
+    // Returns the least timeout for a new try, and a token that can end the try sooner.
     internal (int AllowanceMs, CancellationToken Abandoned) Begin(int size)
     {
-        lock (guard)
-        {
-            if (size < LargeRequest || clock() > slowUntil) return default;
-            if (timeouts > 0) allowanceMs *= 2;
-            allowanceMs = Math.Clamp(allowanceMs, MinAllowanceMs, MaxAllowanceMs);
-            return (allowanceMs, longTries.Token);
-        }
+        lock (guard) return size < LargeRequest || clock() > slowUntil ? default : (allowanceMs, longTries.Token);
     }
 
     // Records that a try has just ended.
@@ -800,29 +791,31 @@ internal sealed class Uplink(Func<long> clock)
 
     private void NoteTimeout(int size, long began)
     {
-        if (timeouts == 0)
-        {
-            (stalledSince, stalledSize) = (began, size);
-            if (began > slowUntil) allowanceMs = 0;
-        }
+        if (timeouts == 0) (stalledSince, stalledSize) = (began, size);
         timeouts++;
-        if (timeouts < SlowAfterTimeouts || clock() - stalledSince < SlowAfterMs) return;
+        var age = clock() - stalledSince;
+        var wasSlow = began < slowUntil;
+        if (!wasSlow && (timeouts < SlowAfterTimeouts || age < SlowAfterMs)) return;
+        allowanceMs = (int)Math.Clamp(age, wasSlow ? allowanceMs : 0, MaxAllowanceMs);
         slowUntil = clock() + AllowanceLastsMs;
     }
 
     private void NoteAnswer(int size, long began)
     {
-        if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
         var took = clock() - began;
-        var wereLost = timeouts >= SlowAfterTimeouts && took < SlowTryMs;
-        timeouts = 0;
-        if (wereLost)
-        {
-            _ = longTries.CancelAsync(); // their continuations must not run under the lock
-            longTries = new();
-        }
-        if (wereLost || took < QuickTryMs) slowUntil = long.MinValue;
+        var projected = took * Math.Max(stalledSize / size, 1); // what the stalled request would have taken
+        if (projected < (timeouts >= SlowAfterTimeouts ? SlowTryMs : QuickTryMs)) EndAllowance();
+        else if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
         else if (took > SlowTryMs && began < slowUntil) slowUntil = clock() + AllowanceLastsMs;
+        timeouts = 0;
+    }
+
+    private void EndAllowance()
+    {
+        if (slowUntil == long.MinValue) return;
+        slowUntil = long.MinValue;
+        _ = longTries.CancelAsync(); // their continuations must not run under the lock
+        longTries = new();
     }
 }
 
@@ -1030,6 +1023,7 @@ internal sealed class Worker(
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
     private sealed record Success(string Lease, JsonElement Result);
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
+    private sealed record Rejection(int Size, Exception Error, long Until);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
         internal int Retries { get; set; } // of its report
@@ -1053,6 +1047,9 @@ internal sealed class Worker(
     // Chunks are not tried for this long after they were refused, because a proxy may block a client that
     // causes many errors.
     private const int ChunksRefusedMs = 60_000;
+    // After a report was rejected, those that are as large go straight to chunks for this long. On a slow
+    // link, their uploads would use up the time in which their jobs must be reported.
+    private const int RejectedMs = 60_000;
     // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
     private const int OvertimeMs = 7000;
     private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
@@ -1074,6 +1071,7 @@ internal sealed class Worker(
     private readonly CancellationTokenSource drainEnding = new();
     private readonly SemaphoreSlim chunkTurn = new(1);
     private long chunksRefusedUntil;
+    private volatile Rejection? rejection;
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
@@ -1311,16 +1309,28 @@ internal sealed class Worker(
         Posted? first = null;
         if (report is Success success && !AreChunksRefused && ChunkedReport.Fit(success.Lease, success.Result))
         {
-            first = await PostAsync(of, [report]);
-            var error = first.Value.Error;
-            var unanswered = error is FanfoldException failed && first.Value.Bytes > UsualBodyLimit &&
-                (failed.InnerException as FanfoldException ?? failed).Status == 0;
-            if (!BodyLimit.IsExceeded(error) && !unanswered) return error;
+            var size = JsonMarshal.GetRawUtf8Value(success.Result).Length;
+            var error = rejection is { } last && size >= last.Size && Now < last.Until ? last.Error : null;
+            if (error is null)
+            {
+                first = await PostAsync(of, [report]);
+                error = first.Value.Error;
+                if (BodyLimit.IsExceeded(error)) rejection = new(size, error!, Now + RejectedMs);
+                else if (!await IsIgnoredAsync(of, first.Value)) return error;
+            }
             if (await DeliverInChunksAsync(of, success)) return null;
             if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
         }
         return await bodyLimit.UploadAsync(of.Context, first, () => PostAsync(of, [report]));
     }
+
+    // Whether a proxy leaves a report unanswered for its size. In an outage, an empty one fails too,
+    // unless it is retried until the outage is over.
+    private async Task<bool> IsIgnoredAsync(Running of, Posted posted) =>
+        posted.Bytes > UsualBodyLimit && posted.Error is FanfoldException failed && LastTryOf(failed).Status == 0 &&
+        await PostAsync(of, [], retryFor: TimeSpan.Zero) is { Error: null };
+
+    private static FanfoldException LastTryOf(FanfoldException e) => e.InnerException as FanfoldException ?? e;
 
     // Delivers a large result whose report a proxy has rejected or left unanswered, and returns whether a
     // node has answered. Such results take turns, so that their retries do not add up to exceed a proxy's
@@ -1365,7 +1375,7 @@ internal sealed class Worker(
             }
             catch (FanfoldException thrown)
             {
-                var e = thrown.InnerException as FanfoldException ?? thrown;
+                var e = LastTryOf(thrown);
                 if (e is { Code: "STALE", FromProxy: false }) return true;
                 // An empty report does not get the cluster's own errors.
                 var isOutage = e.Code is "NO_LEADER" or "NOT_LEADER" or "OVERLOADED" ||
@@ -1411,14 +1421,14 @@ internal sealed class Worker(
         return error is null;
     }
 
-    private async Task<Posted> PostAsync(Running of, object[] reports)
+    private async Task<Posted> PostAsync(Running of, object[] reports, TimeSpan? retryFor = null)
     {
         byte[] body = [];
         try
         {
             body = Connection.Encode(new { session = of.Session, options.Namespace, reports });
             var response = await nodes.SendBodyAsync(
-                "/v1/worker/report", body, QuietRetries, ended.Token,
+                "/v1/worker/report", body, retryFor ?? QuietRetries, ended.Token,
                 beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), isResult: true);
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {

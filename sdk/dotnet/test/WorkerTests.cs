@@ -185,7 +185,7 @@ internal static class WorkerTests
         {
             var began = now;
             allowances.Add(uplink.Begin(Size).AllowanceMs);
-            var timeout = 5000 + allowances[^1];
+            var timeout = Math.Max(5000, allowances[^1]);
             now += Math.Min(needsMs, timeout);
             uplink.Note(Size, began, timedOut: needsMs > timeout);
             return needsMs <= timeout || allowances.Count > 20;
@@ -194,7 +194,7 @@ internal static class WorkerTests
         {
             while (!Try(needsMs)) { }
         }
-        Check.Equal([.. new int[8], 5000, 10_000, 20_000, 40_000, 40_000, 40_000, 0], allowances);
+        Check.Equal([.. new int[8], 40_000, 40_000, 40_000, 0], allowances);
         return Task.CompletedTask;
     }
 

@@ -229,7 +229,7 @@ class WorkerTest < FanfoldTest
       retry if waits.size < 20
     end
     Fanfold.stub(:now, -> { now }) { [40, 40, 0, 0].each(&try) }
-    assert_equal [*[0] * 8, 10, 20, 40, 40, 40, 0], waits
+    assert_equal [*[0] * 8, 32, 68, 68, 68, 0], waits
   end
 
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.

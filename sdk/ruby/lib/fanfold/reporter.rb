@@ -121,11 +121,10 @@ module Fanfold
     # whose report is dropped runs again, so this outlasts a proxy that rejects everything.
     def deliver_together(session, entries)
       reports = entries.map(&:report)
-      # Later reports must not wait here for the upload of a rejected one.
-      return false if @large_request.locked? && reports.sum(&:bytesize) > BATCH_BYTES
+      return false if in_the_way?(reports)
 
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
-        entries.first.too_large = error if error.status == 413 && entries.one?
+        note_too_large(entries.first, error) if error.status == 413 && entries.one?
         return false if error.status == 413
         # The outage may have ended just before the empty request.
         return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
@@ -134,6 +133,17 @@ module Fanfold
         sleep 0.5
       end
       true
+    end
+
+    def note_too_large(entry, error)
+      entry.too_large = error
+      @chunks.rejected(entry.report.bytesize, error) if @chunks.fit?(entry.attempt, entry.report)
+    end
+
+    # Whether later reports would have to wait long for these.
+    def in_the_way?(reports)
+      bytes = reports.sum(&:bytesize)
+      (@large_request.locked? && bytes > BATCH_BYTES) || @chunks.rejection_of(bytes) || @connection.uplink.slow?(bytes)
     end
 
     # Returns the thread. Its error is raised by run.
@@ -166,13 +176,16 @@ module Fanfold
     def upload(attempt, report, earlier_error, &)
       return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
 
-      error = earlier_error || yield
+      presumed = @chunks.rejection_of(report.bytesize) unless earlier_error
+      error = earlier_error || presumed || yield
+      @chunks.rejected(report.bytesize, error) if error&.status == 413 && !presumed
       unanswered = error && error.status.nil? && report.bytesize > USUAL_BODY_LIMIT
       return error unless error&.status == 413 || unanswered
       return if @chunks.deliver(attempt, report)
+      return error unless @chunks.refused?
 
       # Another backend may accept the whole report.
-      @chunks.refused? ? @body_limit.upload(attempt, report.bytesize, error, &) : error
+      @body_limit.upload(attempt, report.bytesize, presumed ? nil : error, &)
     end
 
     # A shutdown cuts the pause short, because it waits only briefly for the last reports.

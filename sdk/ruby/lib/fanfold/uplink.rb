@@ -4,14 +4,12 @@ module Fanfold
   # What a worker has learned about the time that its large requests need. The timeout of a try is
   # short, so that a frozen node holds up no result. But on a slow uplink, every try of a large request
   # would time out. So once such requests have done nothing else for a while, they get more time, for as
-  # long as they need it. Such a stall can also mean that requests are being lost. So that time starts
-  # short, and doubles with each try.
+  # long as they need it. Such a stall can also mean that requests are being lost. So a try gets only as
+  # much time as the stall has lasted.
   class Uplink
     LARGE_REQUEST = 32 << 10
     SLOW_AFTER = 10 # outlasts a failover
     SLOW_AFTER_TIMEOUTS = 8 # a proxy hardly chooses one frozen node so often in a row
-    # The kernel goes on sending what an abandoned try has written, so few tries may be that short.
-    MIN_ALLOWANCE = 10
     MAX_ALLOWANCE = 120 # a node waits no longer for the body of a request
     QUICK_TRY = 0.25 # ends the allowance
     SLOW_TRY = 2 # renews it
@@ -31,12 +29,15 @@ module Fanfold
 
       began = Fanfold.now
       begin
-        yield(began > @slow_until ? 0 : next_allowance).tap { note_answer(bytes, began) }
+        yield(began > @slow_until ? 0 : @allowance).tap { note_answer(bytes, began) }
       rescue Error => e
         e.cause.is_a?(Timeout::Error) ? note_timeout(bytes, began) : note_answer(bytes, began)
         raise
       end
     end
+
+    # Whether a request of that size gets more time.
+    def slow?(bytes) = bytes >= LARGE_REQUEST && Fanfold.now < @slow_until
 
     # Learns of any request's timeout. If a small one times out, a node is to blame, and not the link.
     def timed_out(bytes)
@@ -45,35 +46,32 @@ module Fanfold
 
     private
 
-    def next_allowance
-      @lock.synchronize do
-        @allowance *= 2 if @timeouts.positive?
-        @allowance = @allowance.clamp(MIN_ALLOWANCE, MAX_ALLOWANCE)
-      end
-    end
-
     def note_timeout(bytes, began)
       @lock.synchronize do
         if @timeouts.zero?
           @stalled_since = began
           @stalled_bytes = bytes
-          @allowance = 0 if began > @slow_until
         end
         @timeouts += 1
-        next if @timeouts < SLOW_AFTER_TIMEOUTS || Fanfold.now - @stalled_since < SLOW_AFTER
+        age = Fanfold.now - @stalled_since
+        was_slow = began < @slow_until
+        next if !was_slow && (@timeouts < SLOW_AFTER_TIMEOUTS || age < SLOW_AFTER)
 
+        @allowance = age.clamp(was_slow ? @allowance : 0, MAX_ALLOWANCE)
         @slow_until = Fanfold.now + ALLOWANCE_LASTS
       end
     end
 
     def note_answer(bytes, began)
       @lock.synchronize do
-        next if @timeouts.positive? && bytes < @stalled_bytes / 2 # it says little about much larger requests
-
         took = Fanfold.now - began
-        were_lost = @timeouts >= SLOW_AFTER_TIMEOUTS && took < SLOW_TRY
+        projected = took * [@stalled_bytes / bytes, 1].max # what the stalled request would have taken
+        is_fast = projected < (@timeouts >= SLOW_AFTER_TIMEOUTS ? SLOW_TRY : QUICK_TRY)
+        # A slow answer says little about much larger requests.
+        next if !is_fast && @timeouts.positive? && bytes < @stalled_bytes / 2
+
         @timeouts = 0
-        @slow_until = -Float::INFINITY if were_lost || took < QUICK_TRY
+        @slow_until = -Float::INFINITY if is_fast
         @slow_until = Fanfold.now + ALLOWANCE_LASTS if took > SLOW_TRY && began < @slow_until
       end
     end
