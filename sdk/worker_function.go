@@ -358,9 +358,12 @@ func (s *session) resendWrites(supported bool) {
 	q.supported, q.waiting, q.later = supported, nil, nil
 	for f, w := range q.all {
 		if supported {
-			q.waiting = append(q.waiting, w.msg)
+			if s.oversized[f].write == nil {
+				q.waiting = append(q.waiting, w.msg)
+			}
 			continue
 		}
+		delete(s.oversized, f)
 		delete(q.all, f)
 		w.ack = &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}
 		s.reclaim(w)

@@ -9,17 +9,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// A proxy with a low body limit can reject a single report. The work is done, and the limit may be
-// raised, so the worker sets that report aside and sends the others. Each heartbeat tries only one
-// such report, because a proxy may block a client that causes many errors.
+// A proxy with a low body limit can reject a single report or journal write. The work is done, and
+// the limit may be raised, so the worker sets that one aside and sends the others. Each heartbeat
+// tries only the smallest, because a proxy may block a client that causes many errors.
+
+// oversized is a report or a journal write that is set aside until it is answered.
+type oversized struct {
+	report *apiv1.Report
+	write  *apiv1.JournalWrite
+	size   int
+}
 
 // setAside takes the only report or journal write out of a message that is too large.
 func (s *session) setAside(m *apiv1.WorkRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range m.JournalWrites {
-		s.acknowledge(&apiv1.Ack{Fence: w.Fence, JournalWrite: w.Sequence, Code: "OVERLOADED"})
-		s.warnOversized(w.Task)
+		f := fenceOf(w.Fence)
+		if pending := s.journals.all[f]; pending != nil && pending.msg == w {
+			s.oversized[f] = oversized{write: w, size: w.SizeVT()}
+			s.warnOversized(w.Task)
+		}
 	}
 	for _, r := range m.Reports {
 		s.setReportAside(r)
@@ -39,9 +49,7 @@ func (s *session) setReportAside(r *apiv1.Report) {
 		s.splitReport(r)
 		return
 	}
-	if !slices.Contains(s.oversized, r) {
-		s.oversized = append(s.oversized, r)
-	}
+	s.oversized[f] = oversized{report: r, size: r.SizeVT()}
 	s.warnOversized(r.Task)
 }
 
@@ -55,26 +63,46 @@ func (s *session) warnOversized(task *apiv1.Task) {
 	s.log.Warn("a result cannot be delivered; still retrying", "job", job.String(), "error", wire.ErrBodyTooLarge)
 }
 
-// retryOversized queues the report that has waited longest. Precondition: mu is held.
+// retryOversized queues the smallest of what was set aside. Precondition: mu is held.
 func (s *session) retryOversized() {
-	if len(s.oversized) == 0 {
-		return
+	var next oversized
+	for _, o := range s.oversized {
+		if next.size == 0 || o.size < next.size {
+			next = o
+		}
 	}
-	next := s.oversized[0]
-	s.oversized = append(s.oversized[1:], next)
-	s.waiting = append(s.waiting, next)
+	switch q := &s.journals; {
+	case next.report != nil && !slices.Contains(s.waiting, next.report):
+		s.waiting = append(s.waiting, next.report)
+	case next.write != nil && !slices.Contains(q.waiting, next.write):
+		q.waiting = append(q.waiting, next.write)
+	}
 }
 
-// resumeOversized queues the other reports that were set aside, if the answered one was among them.
-// Precondition: mu is held.
-func (s *session) resumeOversized(answered *apiv1.Report) {
-	at := slices.Index(s.oversized, answered)
-	if at < 0 {
-		return
+// noteAnswered tries the next one at once if the answered one had been set aside. Precondition: mu
+// is held.
+func (s *session) noteAnswered(ack *apiv1.Ack) {
+	f := fenceOf(ack.Fence)
+	if o, ok := s.oversized[f]; ok && o.write.GetSequence() == ack.JournalWrite {
+		delete(s.oversized, f)
+		s.retryOversized()
+		s.wakeUp()
 	}
-	s.waiting = append(s.waiting, slices.Delete(s.oversized, at, at+1)...)
-	s.oversized = nil
-	s.wakeUp()
+}
+
+// dropOversized frees the slot of a revoked attempt. Its work has run, so it ends like one whose
+// upload was given up. Precondition: mu is held.
+func (s *session) dropOversized(f fence) {
+	o := s.oversized[f]
+	delete(s.oversized, f)
+	switch {
+	case o.report != nil:
+		s.post(f, lostLease(o.report.Fence, o.report.Task))
+	case o.write != nil:
+		s.acknowledgeWrite(&apiv1.Ack{
+			Fence: o.write.Fence, JournalWrite: o.write.Sequence, Code: "STALE", Message: "the attempt has ended",
+		})
+	}
 }
 
 // divideLog returns a log that is too large as smaller ones. A single line is dropped.

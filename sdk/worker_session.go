@@ -51,7 +51,7 @@ type session struct {
 	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
-	oversized      []*apiv1.Report  // see worker_oversized.go
+	oversized      map[fence]oversized
 	uploads        map[fence][]byte // the large results among the reports
 	progress       map[fence]*apiv1.Progress
 	journals       journalQueue
@@ -103,7 +103,7 @@ func newSession(ctx context.Context, w *Worker) *session {
 		failures: map[fence]*apiv1.Assignment{},
 		nonce:    newNonce(),
 		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
-		uploads: map[fence][]byte{}, stats: make(map[string]*taskStats, len(w.tasks)),
+		uploads: map[fence][]byte{}, oversized: map[fence]oversized{}, stats: make(map[string]*taskStats, len(w.tasks)),
 	}
 	s.life, s.end = context.WithCancel(s.base)
 	for name := range w.tasks {
@@ -229,6 +229,7 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 
 // acknowledge handles the response to a report. Precondition: mu is held.
 func (s *session) acknowledge(ack *apiv1.Ack) {
+	s.noteAnswered(ack)
 	if ack.JournalWrite != 0 {
 		s.acknowledgeWrite(ack)
 		return
@@ -238,7 +239,6 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 	if r == nil {
 		return // the report was sent twice
 	}
-	s.resumeOversized(r)
 	if !ack.Accepted && isTransient(ack.Code) {
 		s.later = append(s.later, r)
 		return
@@ -320,6 +320,7 @@ func revokeCause(cause, reason string) error {
 
 // revoke cancels an attempt. Precondition: mu is held.
 func (s *session) revoke(f fence, cause error) {
+	s.dropOversized(f)
 	if b := s.batchOf(f); b != nil {
 		b.revoke(f, cause)
 		return

@@ -100,6 +100,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.link, s.stalledUntil = l, time.Time{}
 	s.resend()
 	s.resendWrites(w.Journals)
+	s.retryOversized()
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
 	if s.beat <= 0 {
@@ -132,9 +133,11 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 func (s *session) resend() {
 	s.beatSent = time.Time{}
 	s.drainSent, s.goodbyeSent = false, false
-	s.waiting, s.later, s.oversized = nil, nil, nil
-	for _, r := range s.reports {
-		s.waiting = append(s.waiting, r)
+	s.waiting, s.later = nil, nil
+	for f, r := range s.reports {
+		if s.oversized[f].report != r {
+			s.waiting = append(s.waiting, r)
+		}
 	}
 	for f, a := range s.running {
 		if a.progress.GetAwaiting() != "" || a.progress.GetStep() != nil { // a new leader needs it, and the handler will not repeat it
@@ -324,8 +327,9 @@ func (s *session) holdsLease() bool {
 	return false
 }
 
-// requestMax keeps a request below the 1 MiB that stock proxies accept.
-const requestMax = 900 << 10
+// requestMax keeps a request below the 1 MiB that stock proxies accept. Rejections lower that limit
+// for the rest of a link, down to requestMin.
+const requestMax, requestMin = 900 << 10, 8 << 10
 
 // polledWork replaces a Work stream behind a proxy that does not pass streams. Receive polls, and
 // Send delivers its own response to the session. A failed request breaks it like a stream, and the
@@ -337,6 +341,9 @@ type polledWork struct {
 	ctx     context.Context
 	end     context.CancelFunc
 
+	// sendMax is the size above which Send divides a message without trying it.
+	sendMax int
+
 	// What follows belongs to Receive, after the first Send.
 	hello   *apiv1.Hello
 	opened  bool
@@ -344,7 +351,7 @@ type polledWork struct {
 }
 
 func newPolledWork(ctx context.Context, s *session, base string, api apiv1connect.FanfoldClient) *polledWork {
-	p := &polledWork{session: s, api: api, base: base, revoked: map[fence]bool{}}
+	p := &polledWork{session: s, api: api, base: base, sendMax: requestMax, revoked: map[fence]bool{}}
 	p.ctx, p.end = context.WithCancel(ctx)
 	return p
 }
@@ -395,8 +402,9 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return nil
 	}
 	size := m.SizeVT()
-	divisible := len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1
-	if size > requestMax && divisible {
+	hasItems := len(m.Reports) == 1 && m.Reports[0].Items != nil
+	divisible := len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1 || hasItems
+	if size > p.sendMax && divisible {
 		return p.sendInParts(m)
 	}
 	s := p.session
@@ -415,6 +423,7 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	case !errors.Is(err, wire.ErrBodyTooLarge):
 		return err
 	case divisible:
+		p.sendMax = max(size*3/4, requestMin)
 		return p.sendInParts(m)
 	case len(m.Reports)+len(m.JournalWrites) == 1:
 		s.setAside(m)
@@ -428,6 +437,10 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 
 // sendInParts sends a message as two. It changes m.
 func (p *polledWork) sendInParts(m *apiv1.WorkRequest) error {
+	if len(m.Logs)+len(m.Reports)+len(m.JournalWrites) == 1 { // the items of one report are sent singly
+		p.session.setAside(m)
+		return p.Send(m)
+	}
 	first := new(apiv1.WorkRequest)
 	if n := (len(m.Logs) + 1) / 2; n > 0 { // logs come before the reports that end their tasks
 		first.Logs, m.Logs = m.Logs[:n], m.Logs[n:]

@@ -149,6 +149,22 @@ func proxyBodyLimitOfResult(w *world) {
 	}
 }
 
+// Canceling a job whose result is too large for a proxy frees its slot.
+func proxyBodyLimitAndCancel(w *world) {
+	const limit = 20 << 10
+	var rejected atomic.Bool
+	w.useProxy(proxyFaults{status: http.StatusRequestEntityTooLarge, minBytes: limit, rejects: func(string) bool {
+		rejected.Store(true)
+		return true
+	}})
+	w.slots = 1
+	w.startWorker()
+	job := w.submit("echo", `"`+strings.Repeat("x", limit)+`"`)
+	w.eventually("the proxy rejects the result", rejected.Load)
+	_ = w.api.Cancel(w.limited(), job, "") // some SDKs have failed the job by now
+	w.wantWorking()
+}
+
 // pathCounter counts requests or responses by their path.
 type pathCounter struct {
 	mu     sync.Mutex

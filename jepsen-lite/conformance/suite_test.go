@@ -155,6 +155,7 @@ var scenarios = []scenario{
 	{"ProxyBodyLimits", proxyBodyLimits, embedding},
 	{"ProxyBodyLimitOfBatch", proxyBodyLimitOfBatch, embedding},
 	{"ProxyBodyLimitOfResult", proxyBodyLimitOfResult, embedding},
+	{"ProxyBodyLimitAndCancel", proxyBodyLimitAndCancel, embedding},
 	{"RemovedNodeWorker", removedNodeWorker, ""},
 	{"RemovedNodeClient", forEachWait(removedNodeClient), client},
 	{"ShutdownKeeps", shutdownKeeps, embedding},

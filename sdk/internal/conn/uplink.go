@@ -10,16 +10,13 @@ import (
 // one that many uploads share, every try of a large request would time out. So once such requests
 // have done nothing else for a while, they get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So each new try gets twice the time of
-// the one before, and the first ones soon test the route again. If one then passes without need for
-// more time, those that still wait are abandoned.
+// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
+// stall has lasted, and is abandoned if another one shows that the link is fast.
 const (
 	largeRequest = 32 << 10
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 	slowAfter, slowAfterTimeouts = 10 * time.Second, 8
-	// The kernel goes on sending what an abandoned try has written, so few tries may be that short.
-	minAllowance = 10 * time.Second
-	maxAllowance = 2 * time.Minute // a node waits no longer for the body of a request
+	maxAllowance                 = 2 * time.Minute // a node waits no longer for the body of a request
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
 	allowanceLasts    = time.Minute
@@ -33,7 +30,7 @@ type uplink struct {
 	stalledSize  int
 	allowance    time.Duration
 	slowUntil    time.Time
-	longTries    context.Context // ends when they are abandoned; nil before the first
+	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc
 }
 
@@ -54,22 +51,11 @@ func (u *uplink) begin(size int) (time.Duration, context.Context) {
 	defer u.mu.Unlock()
 	switch {
 	case time.Now().Before(u.slowUntil):
-		return u.beginLongTry()
+		return u.allowance, u.longTries
 	case u.timeouts >= slowAfterTimeouts: // short tries would only fill the link further
 		return TryTimeout, context.Background()
 	}
 	return 0, context.Background()
-}
-
-func (u *uplink) beginLongTry() (time.Duration, context.Context) {
-	if u.timeouts > 0 {
-		u.allowance = min(2*u.allowance, maxAllowance)
-	}
-	u.allowance = max(u.allowance, minAllowance)
-	if u.longTries == nil || u.longTries.Err() != nil {
-		u.longTries, u.abandon = context.WithCancel(context.Background())
-	}
-	return u.allowance, u.longTries
 }
 
 // note records that a try of about size bytes has just ended.
@@ -94,31 +80,40 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 	if u.timeouts == 0 {
 		u.stalledSince = began
 		u.stalledSize = size
-		if began.After(u.slowUntil) {
-			u.allowance = 0
-		}
 	}
 	u.timeouts++
-	if u.timeouts >= slowAfterTimeouts && time.Since(u.stalledSince) >= slowAfter {
-		u.slowUntil = time.Now().Add(allowanceLasts)
+	allowance := time.Since(u.stalledSince)
+	if began.Before(u.slowUntil) {
+		allowance = max(allowance, u.allowance)
+	} else if u.timeouts < slowAfterTimeouts || allowance < slowAfter {
+		return
+	}
+	u.allowance = min(allowance, maxAllowance)
+	u.slowUntil = time.Now().Add(allowanceLasts)
+	if u.longTries == nil {
+		u.longTries, u.abandon = context.WithCancel(context.Background())
 	}
 }
 
 func (u *uplink) noteAnswer(size int, began time.Time) {
-	if u.timeouts > 0 && size < u.stalledSize/2 {
+	took := time.Since(began)
+	// What the stalled request would have taken at this speed.
+	projected := took * time.Duration(max(u.stalledSize/size, 1))
+	switch stalled := u.timeouts >= slowAfterTimeouts; {
+	case projected < quickTry, stalled && projected < slowTry:
+		u.endAllowance()
+	case u.timeouts > 0 && size < u.stalledSize/2:
 		return // it says little about much larger requests
-	}
-	stalled := u.timeouts >= slowAfterTimeouts
-	u.timeouts = 0
-	switch took := time.Since(began); {
-	case stalled && took < slowTry:
-		u.slowUntil = time.Time{}
-		if u.abandon != nil {
-			u.abandon()
-		}
-	case took < quickTry:
-		u.slowUntil = time.Time{}
 	case took > slowTry && began.Before(u.slowUntil):
 		u.slowUntil = time.Now().Add(allowanceLasts)
+	}
+	u.timeouts = 0
+}
+
+func (u *uplink) endAllowance() {
+	u.slowUntil = time.Time{}
+	if u.longTries != nil {
+		u.abandon()
+		u.longTries = nil
 	}
 }

@@ -109,12 +109,12 @@ func TestUplink_LostRequestsDelayResultsAboutAsLongAsTheyAreLost(t *testing.T) {
 				})
 			}
 			all.Go(func() {
-				time.Sleep(11500 * time.Millisecond) // so its try is one of the longest
+				time.Sleep(outage - time.Second) // so its try ends last, unless it is abandoned
 				for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
 				}
 			})
 			all.Wait()
-			if took := time.Since(began); took > 2*outage+TryTimeout {
+			if took := time.Since(began); took > 2*outage-time.Second {
 				t.Errorf("after an outage of %v, the results arrive at %v", outage, took)
 			}
 		})

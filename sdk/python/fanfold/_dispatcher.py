@@ -71,6 +71,8 @@ class Dispatcher:
         self._fill(self._lane(a), now)
 
     def revoke(self, fence: dict[str, Any], cause: str, let_finish: bool = False) -> None:
+        if self.outbox.revoke(fence_of(fence)):
+            self.lock.notify_all()
         a = self.attempts.get(fence_of(fence))
         if a and (a.started is None or not let_finish):
             a.gone |= cause == "lost"

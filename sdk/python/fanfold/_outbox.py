@@ -38,37 +38,51 @@ class Outbox:
         self.unanswered: dict[Fence, _Report] = {}
         self.unsent: list[_Report] = []
         self._deferred: list[_Report] = []  # the leader asked for them later
-        self._oversized: list[_Report] = []  # see set_aside
+        self._oversized: set[_Report] = set()  # see set_aside
         self._warning_due = -math.inf
 
     def post(self, fence: Fence, report: dict[str, Any], log: dict[str, Any] | None = None) -> None:
+        if replaced := self.unanswered.get(fence):
+            self._oversized.discard(replaced)
         self.unanswered[fence] = entry = _Report(report, log)
         self.unsent.append(entry)
 
     def resend_all(self) -> None:
         """For a new stream: acknowledgments may have been lost with the previous one."""
-        self.unsent, self._deferred = list(self.unanswered.values()), []
-        self._oversized = []
+        self.unsent = [r for r in self.unanswered.values() if r not in self._oversized]
+        self._deferred = []
+        self._retry_oversized()
 
     def resend_deferred(self) -> None:
         self.unsent += self._deferred
         self._deferred = []
-        if self._oversized:
-            self._oversized.append(self._oversized.pop(0))
-            self.unsent.append(self._oversized[-1])
+        self._retry_oversized()
+
+    def _retry_oversized(self) -> None:
+        smallest = min(self._oversized, key=lambda entry: entry.size, default=None)
+        if smallest and smallest not in self.unsent:
+            self.unsent.append(smallest)
+
+    def revoke(self, fence: Fence) -> bool:
+        """Gives up the attempt's report if it was set aside, which frees its slot."""
+        entry = self.unanswered.get(fence)
+        if entry is None or entry not in self._oversized:
+            return False
+        place = {"fence": entry.report["fence"], "task": entry.report["task"]}
+        self.post(fence, place | RELEASE | {"lease_lost": True})  # the task has run
+        return True
 
     def set_aside(self, report: dict[str, Any]) -> None:
         """Keeps a report that a proxy rejects as too large, because the limit may be raised.
 
-        Each heartbeat tries only one of them, since a proxy may block a client that causes many
-        errors. If that passes, the others follow.
+        Each heartbeat tries only the smallest, since a proxy may block a client that causes many
+        errors. If that passes, the next one follows.
         """
         entry = self.unanswered.get(fence_of(report["fence"]))
-        if entry is None:
+        if entry is None or "release" in entry.report:  # it has been answered or replaced
             return
         entry.log = None  # it went ahead of the report
-        if entry not in self._oversized:
-            self._oversized.append(entry)
+        self._oversized.add(entry)
         self._warn_of_oversized(report)
 
     def _warn_of_oversized(self, report: dict[str, Any]) -> None:
@@ -99,8 +113,7 @@ class Outbox:
             return  # the report was sent twice
         if entry in self._oversized:
             self._oversized.remove(entry)
-            self.unsent += self._oversized
-            self._oversized = []
+            self._retry_oversized()
         if not ack.get("accepted") and code in _TRY_LATER:
             self._deferred.append(entry)
             return

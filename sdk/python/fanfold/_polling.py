@@ -140,7 +140,7 @@ class Polling:
             raise Lost(EOFError("the channel is closed"), False)
         nodes, polls = self._nodes, method == "PollWork"
         uploaded = 0 if polls else len(body)
-        conn.sock.settimeout(max(timeout, nodes.uplink.begin(uploaded)))
+        conn.sock.settimeout(max(timeout, nodes.uplink.allowance(uploaded)))
         try:
             with nodes.uplink.measure(uploaded):
                 answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)

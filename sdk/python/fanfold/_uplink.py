@@ -11,8 +11,6 @@ from collections.abc import Iterator
 _LARGE_REQUEST = 32 << 10
 # A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 _SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
-# The kernel goes on sending what an abandoned try has written, so few tries may be that short.
-_MIN_ALLOWANCE = 10.0
 _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
 # A quick try ends the allowance, and a slow one renews it.
 _QUICK_TRY, _SLOW_TRY = 0.25, 2.0
@@ -26,9 +24,8 @@ class Uplink:
     or one that many uploads share, every try of a large request would time out. So once such
     requests have done nothing else for a while, they get more time, for as long as they need it.
 
-    Such a stall can also mean that requests are being lost. So each new try gets twice the time of
-    the one before, and the first ones soon test the route again. If one then passes without need
-    for more time, those that still wait are abandoned.
+    Such a stall can also mean that requests are being lost. So a try gets only as much time as the
+    stall has lasted, and is abandoned if another one shows that the link is fast.
     """
 
     def __init__(self, full_try: float) -> None:
@@ -41,21 +38,18 @@ class Uplink:
         self._slow_until = -math.inf
         self._long_tries: set[socket.socket] = set()
 
-    def begin(self, size: int) -> float:
-        """Returns the least timeout for a new try of that many bytes."""
+    def allowance(self, size: int) -> float:
+        """The least timeout for a try of that many bytes."""
         if size < _LARGE_REQUEST:
             return 0.0
-        if not self.is_slow():
-            # Short tries would only fill the link further.
-            return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
-        if self._timeouts:
-            self._allowance = min(2 * self._allowance, _MAX_ALLOWANCE)
-        self._allowance = max(self._allowance, _MIN_ALLOWANCE)
-        return self._allowance
+        if self.is_slow():
+            return self._allowance
+        # Short tries would only fill the link further.
+        return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
 
     def watch(self, size: int, sock: socket.socket | None) -> None:
         """Lets a try be abandoned until `unwatch`, if its timeout is an allowance."""
-        if size >= _LARGE_REQUEST and sock and (sock.gettimeout() or 0) >= _MIN_ALLOWANCE:
+        if size >= _LARGE_REQUEST and sock and (sock.gettimeout() or 0) >= _SLOW_AFTER:
             self._long_tries.add(sock)
 
     def unwatch(self, sock: socket.socket) -> None:
@@ -87,26 +81,29 @@ class Uplink:
     def _note_timeout(self, size: int, began: float) -> None:
         if self._timeouts == 0:
             self._stalled_since, self._stalled_size = began, size
-            if began > self._slow_until:
-                self._allowance = 0.0
         self._timeouts += 1
         now = time.monotonic()
-        if self._timeouts >= _SLOW_AFTER_TIMEOUTS and now - self._stalled_since >= _SLOW_AFTER:
-            self._slow_until = now + _ALLOWANCE_LASTS
+        allowance = now - self._stalled_since
+        if began < self._slow_until:
+            allowance = max(allowance, self._allowance)
+        elif self._timeouts < _SLOW_AFTER_TIMEOUTS or allowance < _SLOW_AFTER:
+            return
+        self._allowance = min(allowance, _MAX_ALLOWANCE)
+        self._slow_until = now + _ALLOWANCE_LASTS
 
     def _note_answer(self, size: int, began: float) -> None:
-        if self._timeouts and size < self._stalled_size / 2:
-            return  # it says little about much larger requests
-        stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
-        self._timeouts = 0
         now = time.monotonic()
-        if stalled and now - began < _SLOW_TRY:
+        # What the stalled request would have taken at this speed.
+        projected = (now - began) * max(self._stalled_size // size, 1)
+        stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
+        if projected < (_SLOW_TRY if stalled else _QUICK_TRY):
             self._slow_until = -math.inf
             self._abandon_long_tries()
-        elif now - began < _QUICK_TRY:
-            self._slow_until = -math.inf
+        elif self._timeouts and size < self._stalled_size / 2:
+            return  # it says little about much larger requests
         elif now - began > _SLOW_TRY and began < self._slow_until:
             self._slow_until = now + _ALLOWANCE_LASTS
+        self._timeouts = 0
 
     def _abandon_long_tries(self) -> None:
         for sock in self._long_tries.copy():

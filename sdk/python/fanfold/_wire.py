@@ -436,7 +436,7 @@ class Nodes:
             limit = min(left, wait + self.try_timeout())
             if not result_wanted:
                 return json.loads(self.post(node, method, body, limit))
-            limit = max(limit, self.uplink.begin(len(body)))
+            limit = max(limit, self.uplink.allowance(len(body)))
             post = functools.partial(self.post, node, method, body, limit)
             with self.uplink.measure(len(body)):
                 return json.loads(self.body_limit.confirm(len(body), post))

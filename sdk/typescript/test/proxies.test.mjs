@@ -261,7 +261,7 @@ test("a report that stays too large is set aside, and the rest of its message is
     const { logs, reports, drain } = SendWorkRequest.decode(body).work;
     const texts = logs.flatMap((log) => log.lines.map((line) => line.text));
     if (reports.length > 0 || texts.length > 1 || texts.includes("long")) return [413];
-    received.push(...texts, ...logs.filter((log) => log.dropped).map((log) => log.dropped), ...(drain ? ["drain"] : []));
+    received.push(...texts, ...logs.map((log) => log.dropped).filter(Boolean), ...(drain ? ["drain"] : []));
     return [200];
   });
   const session = { nodes, key: 1n, receive() {}, setAside: (one) => aside.push(one) };
@@ -270,20 +270,18 @@ test("a report that stays too large is set aside, and the rest of its message is
   assert.deepEqual({ received, aside }, { received: ["a", 1, "b", "drain"], aside: [report] });
 });
 
-test("a heartbeat tries one report that was set aside, and the others follow it", (t) => {
+test("a heartbeat tries the smallest report that was set aside, and the next follows it", (t) => {
   mockClock(t);
   const warnings = [];
   const outbox = new Outbox({}, ([, text]) => warnings.push(text), () => {});
   const take = () => outbox.take(false).reports.map(({ fence }) => fence);
-  for (const fence of ["A", "B", "C"]) outbox.report({ fence, task: "T", job: `J${fence}` }, "1");
+  const results = { A: "333", B: "1", C: "22" };
+  for (const fence of ["A", "B", "C"]) outbox.report({ fence, task: "T", job: `J${fence}` }, results[fence]);
   for (const fence of take()) outbox.setAside({ fence });
-  outbox.resend(false);
-  assert.deepEqual(take(), ["A"]);
-  outbox.setAside({ fence: "A" });
   outbox.resend(false);
   assert.deepEqual(take(), ["B"]);
   outbox.acknowledge({ fence: "B", accepted: true });
-  assert.deepEqual(take(), ["C", "A"]);
+  assert.deepEqual(take(), ["C"]);
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /job JA .* raise the proxy's limit/);
 });

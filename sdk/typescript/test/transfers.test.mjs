@@ -60,7 +60,7 @@ test("an upload gets more time while the link is slow", async (t) => {
   await upload();
   needs = 1;
   await upload();
-  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 10, 20, 40, 80, 80, 80, 5]);
+  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 22, 44, 88, 88, 88, 5]);
 });
 
 test("a quick answer in a stall abandons the long tries", async (t) => {
@@ -96,7 +96,7 @@ test("a large report of a polling worker gets more time while the link is slow",
   for (let i = 0; i < 7; i++) await assert.rejects(channel.send({ reports }));
   nodes.uplink.silent(100); // so a node was to blame
   for (let i = 0; i < 9; i++) await assert.rejects(channel.send({ reports }));
-  assert.equal(silence(), 10_000);
+  assert.equal(silence(), 32_000);
 });
 
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {

@@ -316,34 +316,37 @@ def test_rejected_reports_wait_for_a_higher_limit(proxy, eventually, caplog):
     assert proxy.runs == [INLINE, 1]
 
 
-def test_a_heartbeat_tries_one_rejected_report_and_the_others_follow_it():
+def test_a_heartbeat_tries_the_smallest_rejected_report_and_the_next_follows_it():
     outbox = _outbox.Outbox()
-    reports = [{"fence": {"index": str(n)}, "task": {"job": "AA=="}} for n in range(3)]
+    task = {"job": "AA=="}
+    reports = [
+        {"fence": {"index": str(n)}, "task": task, "result": {"inline": "1" * n}} for n in (3, 1, 2)
+    ]
     for report in reports:
         outbox.post(_attempt.fence_of(report["fence"]), report, {"lines": []})
     for report in outbox.take()[0]:
         outbox.set_aside(report)
     outbox.resend_deferred()
-    assert outbox.take() == (reports[:1], [])
-    outbox.set_aside(reports[0])
-    outbox.resend_deferred()
-    assert outbox.take() == (reports[1:2], [])
+    outbox.resend_all()
+    assert outbox.take() == ([reports[1]], [])
     outbox.acknowledge({"fence": reports[1]["fence"], "accepted": True})
-    assert outbox.take() == ([reports[2], reports[0]], [])
+    assert outbox.take() == ([reports[2]], [])
 
 
 def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):
-    monkeypatch.setattr(_uplink, "_SLOW_AFTER", 0.0)
+    clock = SimpleNamespace(now=0.0)
+    monkeypatch.setattr(_uplink, "time", SimpleNamespace(monotonic=lambda: clock.now))
     uplink = _uplink.Uplink(5.0)
     for _ in range(8):
         with contextlib.suppress(OSError), uplink.measure(CHUNKED):
+            clock.now += 2
             raise OSError from TimeoutError()
-    assert [uplink.begin(CHUNKED) for _ in range(6)] == [10, 20, 40, 80, 120, 120]
+    assert uplink.allowance(CHUNKED) == 16
     waiting, silent = socket.socketpair()
     with waiting, silent:
         waiting.settimeout(20)
         uplink.watch(CHUNKED, waiting)
-        with uplink.measure(CHUNKED):
-            pass
+        with uplink.measure(CHUNKED // 4):
+            clock.now += 0.1
         assert waiting.recv(1) == b""
-    assert uplink.begin(CHUNKED) == 0
+    assert uplink.allowance(CHUNKED) == 0

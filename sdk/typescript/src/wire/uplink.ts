@@ -2,16 +2,13 @@
 // that many uploads share, every try of a large request would time out. So once such requests have done
 // nothing else for a while, they get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So each new try gets twice the time of the one
-// before, and the first ones soon test the route again. If one then passes without need for more time,
-// those that still wait are abandoned.
+// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
+// stall has lasted, and is abandoned if another one shows that the link is fast.
 import { now } from "../duration";
 
 const largeRequest = 32 << 10;
 const slowAfter = 10_000; // outlasts a failover
 const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
-/** The kernel goes on sending what an abandoned try has written, so few tries may be that short. */
-const minAllowance = 10_000;
 const maxAllowance = 120_000; // a node waits no longer for the body of a request
 const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
@@ -38,9 +35,9 @@ export class Uplink {
   async measure<T>(size: number, usual: number, send: Send<T>): Promise<T> {
     if (size < largeRequest) return send(usual);
     const began = now();
-    const timeout = Math.max(usual, this.#begin());
+    const timeout = Math.max(usual, this.#leastTimeout());
     try {
-      const response = await (timeout < minAllowance ? send(timeout) : this.#sendLong(timeout, send));
+      const response = await (timeout < slowAfter ? send(timeout) : this.#sendLong(timeout, send));
       this.#noteAnswer(size, began);
       return response;
     } catch (error) {
@@ -56,13 +53,9 @@ export class Uplink {
     if (size < largeRequest) this.#timeouts = 0;
   }
 
-  /** Returns the least timeout for a new try. */
-  #begin(): number {
-    // Short tries would only fill the link further.
-    if (now() >= this.#slowUntil) return this.#timeouts >= slowAfterTimeouts ? this.fullTry : 0;
-    if (this.#timeouts > 0) this.#allowance = Math.min(2 * this.#allowance, maxAllowance);
-    this.#allowance = Math.max(this.#allowance, minAllowance);
-    return this.#allowance;
+  #leastTimeout(): number {
+    if (now() < this.#slowUntil) return this.#allowance;
+    return this.#timeouts >= slowAfterTimeouts ? this.fullTry : 0; // short tries would only fill the link further
   }
 
   async #sendLong<T>(timeout: number, send: Send<T>): Promise<T> {
@@ -76,22 +69,27 @@ export class Uplink {
   }
 
   #noteTimeout(size: number, began: number): void {
-    if (this.#timeouts === 0) {
-      [this.#stalledSince, this.#stalledSize] = [began, size];
-      if (began > this.#slowUntil) this.#allowance = 0;
-    }
+    if (this.#timeouts === 0) [this.#stalledSince, this.#stalledSize] = [began, size];
     this.#timeouts++;
-    if (this.#timeouts < slowAfterTimeouts || now() - this.#stalledSince < slowAfter) return;
+    let allowance = now() - this.#stalledSince;
+    if (began < this.#slowUntil) allowance = Math.max(allowance, this.#allowance);
+    else if (this.#timeouts < slowAfterTimeouts || allowance < slowAfter) return;
+    this.#allowance = Math.min(allowance, maxAllowance);
     this.#slowUntil = now() + allowanceLasts;
   }
 
   #noteAnswer(size: number, began: number): void {
-    if (this.#timeouts > 0 && size < this.#stalledSize / 2) return; // it says little about much larger requests
     const took = now() - began;
-    const wereLost = this.#timeouts >= slowAfterTimeouts && took < slowTry;
+    // What the stalled request would have taken at this speed.
+    const projected = took * Math.max(this.#stalledSize / size, 1);
+    if (projected < (this.#timeouts >= slowAfterTimeouts ? slowTry : quickTry)) {
+      this.#slowUntil = -Infinity;
+      for (const controller of this.#longTries) controller.abort();
+    } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {
+      return; // it says little about much larger requests
+    } else if (took > slowTry && began < this.#slowUntil) {
+      this.#slowUntil = now() + allowanceLasts;
+    }
     this.#timeouts = 0;
-    if (wereLost) for (const controller of this.#longTries) controller.abort();
-    if (wereLost || took < quickTry) this.#slowUntil = -Infinity;
-    else if (took > slowTry && began < this.#slowUntil) this.#slowUntil = now() + allowanceLasts;
   }
 }

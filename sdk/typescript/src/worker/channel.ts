@@ -3,7 +3,9 @@
 import { now } from "../duration";
 import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, readBody } from "../wire/connect";
-import { type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse } from "../wire/messages";
+import {
+  type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
+} from "../wire/messages";
 import { type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
 import type { Session } from "./session";

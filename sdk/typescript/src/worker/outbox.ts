@@ -43,12 +43,14 @@ interface Log extends Place {
 }
 
 const sizeOf = (text = ""): number => Buffer.byteLength(text) + 24;
+const sizeOfOutcome = ({ result, failure }: Report): number =>
+  sizeOf(failure ? Object.values(failure.error ?? {}).join("") : result?.inline);
 
 export class Outbox {
   readonly #entries = new Map<string, Entry>();
   #unsent: Entry[] = [];
-  /** See `setAside`. The one that has waited longest is first. */
-  readonly #oversized = new Set<Entry>();
+  /** The sizes of the reports that were set aside, until they are answered. */
+  readonly #oversized = new Map<Entry, number>();
   #nextOversizedWarning = 0;
   readonly #logs = new Map<string, Log>();
   #logSize = 0;
@@ -121,29 +123,37 @@ export class Outbox {
     for (const entry of this.#entries.values()) {
       if (entry.state === "deferred" || (all && entry.state === "sent")) this.#queue(entry);
     }
-    this.#resendOversized(all ? Infinity : 1);
+    this.#retryOversized();
   }
 
   /**
    * Keeps a report that a proxy rejects as too large, because the limit may be raised. Each heartbeat tries only
-   * one of them, since a proxy may block a client that causes many errors. If that passes, the others follow.
+   * the smallest, since a proxy may block a client that causes many errors. If that passes, the next one follows.
    */
   setAside({ fence = "" }: Report): void {
     const entry = this.#entries.get(fence);
-    if (entry?.state !== "sent") return;
+    if (entry?.state !== "sent" || entry.report.release) return; // it has been answered or replaced
     entry.state = "oversized";
     entry.log = undefined; // it went ahead of the report
-    this.#oversized.delete(entry);
-    this.#oversized.add(entry);
+    this.#oversized.set(entry, sizeOfOutcome(entry.report));
     if (now() < this.#nextOversizedWarning) return;
     this.#nextOversizedWarning = now() + oversizedWarnEvery;
     const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
     this.post(["warn", `a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`]);
   }
 
-  #resendOversized(most: number): void {
-    const waiting = [...this.#oversized].filter((entry) => entry.state === "oversized");
-    for (const entry of waiting.slice(0, most)) this.#queue(entry);
+  #retryOversized(): void {
+    const [smallest] = [...this.#oversized].sort(([, a], [, b]) => a - b)[0] ?? [];
+    if (smallest?.state === "oversized") this.#queue(smallest);
+  }
+
+  /** Gives up the attempt's report if it was set aside, which frees its slot. */
+  revoke(fence: string): void {
+    const entry = this.#entries.get(fence);
+    if (!entry || !this.#oversized.delete(entry)) return;
+    this.#notify(entry, false, false);
+    entry.report = { fence, task: entry.report.task, release: true, leaseLost: true }; // the task has run
+    if (entry.state !== "unsent") this.#queue(entry);
   }
 
   /** Returns as much as fits into one message. Running attempts contribute only with `updates`. */
@@ -154,10 +164,9 @@ export class Outbox {
     let size = 0;
     for (const entry of this.#unsent) {
       if (size > maxMessageBytes || reports.length === maxMessageReports) break;
-      const { result, failure } = entry.report;
       entry.state = "sent";
       reports.push(entry.report);
-      size += 64 + sizeOf(failure ? Object.values(failure.error ?? {}).join("") : result?.inline) + (entry.log?.size ?? 0);
+      size += 64 + sizeOfOutcome(entry.report) + (entry.log?.size ?? 0);
       if (entry.log) logs.push(entry.log);
     }
     this.#unsent = this.#unsent.slice(reports.length);
@@ -177,7 +186,7 @@ export class Outbox {
   acknowledge({ fence, accepted, code, message, dead }: Ack): void {
     const entry = this.#entries.get(fence);
     if (entry?.state !== "sent") return; // it answers an earlier report
-    if (this.#oversized.delete(entry)) this.#resendOversized(Infinity);
+    if (this.#oversized.delete(entry)) this.#retryOversized();
     if (!accepted && isTransient(code)) {
       entry.state = "deferred";
     } else if (!accepted && code === "NOT_FOUND" && entry.uploads === 1) {

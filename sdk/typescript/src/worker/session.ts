@@ -213,6 +213,7 @@ export class Session {
   }
 
   #revoke(fence: string, cause: string, reason: string): void {
+    this.#outbox.revoke(fence);
     const lease = this.#byFence.get(fence);
     if (!lease) return;
     const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
