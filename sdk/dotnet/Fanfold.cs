@@ -527,6 +527,9 @@ internal sealed class ValueCodec(FanfoldOptions options, WarningLog warnings)
 // Sends requests to one node, and moves to the next when that fails. A follower forwards them.
 internal sealed class Connection : IDisposable
 {
+    // A larger report asks first whether it may be sent. Otherwise the worker would read a response 413
+    // only after the upload, for which a shutdown may leave no time.
+    internal const int UsualBodyLimit = 1 << 20;
     // The depth is above the cluster's limit, so that one job's input cannot spoil a whole poll.
     internal static readonly JsonSerializerOptions Wire = new() { PropertyNamingPolicy = JsonNamingPolicy.CamelCase, MaxDepth = 10_100 };
     private readonly HttpClient http;
@@ -641,6 +644,7 @@ internal sealed class Connection : IDisposable
         limit.CancelAfter(Math.Max(5000, allowanceMs) + size / 1000);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
+        if (isResult && size > UsualBodyLimit) request.Headers.ExpectContinue = true;
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
         try
         {
@@ -763,6 +767,7 @@ internal sealed class Uplink(Func<long> clock)
     private const int QuickTryMs = 250; // ends the allowance
     private const int SlowTryMs = 2000; // renews it
     private const int AllowanceLastsMs = 60_000;
+    private const int Headroom = 4; // a renewed allowance is at most this many times what the try has needed
     private readonly Lock guard = new();
     private long timeouts; // in a row
     private long stalledSince; // when the first of them began
@@ -806,8 +811,14 @@ internal sealed class Uplink(Func<long> clock)
         var projected = took * Math.Max(stalledSize / size, 1); // what the stalled request would have taken
         if (projected < (timeouts >= SlowAfterTimeouts ? SlowTryMs : QuickTryMs)) EndAllowance();
         else if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
-        else if (took > SlowTryMs && began < slowUntil) slowUntil = clock() + AllowanceLastsMs;
+        else if (took > SlowTryMs && began < slowUntil) Renew(projected);
         timeouts = 0;
+    }
+
+    private void Renew(long neededMs)
+    {
+        allowanceMs = (int)Math.Min(allowanceMs, Math.Max(Headroom * neededMs, SlowAfterMs));
+        slowUntil = clock() + AllowanceLastsMs;
     }
 
     private void EndAllowance()
@@ -1023,7 +1034,6 @@ internal sealed class Worker(
     private sealed record Polled(string Session, Assignment[] Tasks, string[] Cancel);
     private sealed record Success(string Lease, JsonElement Result);
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
-    private sealed record Rejection(int Size, Exception Error, long Until);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
         internal int Retries { get; set; } // of its report
@@ -1047,15 +1057,10 @@ internal sealed class Worker(
     // Chunks are not tried for this long after they were refused, because a proxy may block a client that
     // causes many errors.
     private const int ChunksRefusedMs = 60_000;
-    // After a report was rejected, those that are as large go straight to chunks for this long. On a slow
-    // link, their uploads would use up the time in which their jobs must be reported.
-    private const int RejectedMs = 60_000;
     // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
     private const int OvertimeMs = 7000;
     private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
     private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
-    // On a slow link, a proxy hangs up on a larger request before the worker has read its response 413.
-    private const int UsualBodyLimit = 1 << 20;
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
@@ -1071,7 +1076,6 @@ internal sealed class Worker(
     private readonly CancellationTokenSource drainEnding = new();
     private readonly SemaphoreSlim chunkTurn = new(1);
     private long chunksRefusedUntil;
-    private volatile Rejection? rejection;
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
@@ -1309,15 +1313,9 @@ internal sealed class Worker(
         Posted? first = null;
         if (report is Success success && !AreChunksRefused && ChunkedReport.Fit(success.Lease, success.Result))
         {
-            var size = JsonMarshal.GetRawUtf8Value(success.Result).Length;
-            var error = rejection is { } last && size >= last.Size && Now < last.Until ? last.Error : null;
-            if (error is null)
-            {
-                first = await PostAsync(of, [report]);
-                error = first.Value.Error;
-                if (BodyLimit.IsExceeded(error)) rejection = new(size, error!, Now + RejectedMs);
-                else if (!await IsIgnoredAsync(of, first.Value)) return error;
-            }
+            first = await PostAsync(of, [report]);
+            var error = first.Value.Error;
+            if (!BodyLimit.IsExceeded(error) && !await IsIgnoredAsync(of, first.Value)) return error;
             if (await DeliverInChunksAsync(of, success)) return null;
             if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
         }
@@ -1327,7 +1325,8 @@ internal sealed class Worker(
     // Whether a proxy leaves a report unanswered for its size. In an outage, an empty one fails too,
     // unless it is retried until the outage is over.
     private async Task<bool> IsIgnoredAsync(Running of, Posted posted) =>
-        posted.Bytes > UsualBodyLimit && posted.Error is FanfoldException failed && LastTryOf(failed).Status == 0 &&
+        posted is { Bytes: > Connection.UsualBodyLimit, Error: FanfoldException failed } &&
+        LastTryOf(failed).Status is 0 or 417 && // the proxy declines to say whether it accepts the size
         await PostAsync(of, [], retryFor: TimeSpan.Zero) is { Error: null };
 
     private static FanfoldException LastTryOf(FanfoldException e) => e.InnerException as FanfoldException ?? e;

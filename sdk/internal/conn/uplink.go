@@ -20,6 +20,7 @@ const (
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
 	allowanceLasts    = time.Minute
+	headroom          = 4 // a renewed allowance is at most this many times what the try has needed
 )
 
 // uplink is what a worker has learned about the time that its large requests need.
@@ -105,6 +106,7 @@ func (u *uplink) noteAnswer(size int, began time.Time) {
 	case u.timeouts > 0 && size < u.stalledSize/2:
 		return // it says little about much larger requests
 	case took > slowTry && began.Before(u.slowUntil):
+		u.allowance = min(u.allowance, max(headroom*projected, slowAfter))
 		u.slowUntil = time.Now().Add(allowanceLasts)
 	}
 	u.timeouts = 0

@@ -41,6 +41,10 @@ func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 		if got, _ := router.uplink.begin(100); got != 0 {
 			t.Errorf("a small message gets %v more", got)
 		}
+		sendWork(t, router, size, 3*time.Second)
+		if got, _ := router.uplink.begin(size); got != 12*time.Second {
+			t.Errorf("on a link that needs 3 s, a lost message would be awaited for %v", got)
+		}
 		sendWork(t, router, size, time.Millisecond)
 		if got, _ := router.uplink.begin(size); got != 0 {
 			t.Errorf("on a fast link, a frozen node would hold a message up for %v", got)
@@ -101,21 +105,23 @@ func TestUplink_LostRequestsDelayResultsAboutAsLongAsTheyAreLost(t *testing.T) {
 				time.Sleep(500 * time.Millisecond)
 				return ctx.Err()
 			}
-			var all sync.WaitGroup
+			var chunks, report sync.WaitGroup
 			for range uploads {
-				all.Go(func() {
+				chunks.Go(func() {
 					for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send) != nil {
 					}
 				})
 			}
-			all.Go(func() {
-				time.Sleep(outage - time.Second) // so its try ends last, unless it is abandoned
+			report.Go(func() {
+				time.Sleep(outage - 100*time.Millisecond) // so its try ends last, unless it is abandoned
 				for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
 				}
 			})
-			all.Wait()
-			if took := time.Since(began); took > 2*outage-time.Second {
-				t.Errorf("after an outage of %v, the results arrive at %v", outage, took)
+			chunks.Wait()
+			chunksTook := time.Since(began)
+			report.Wait()
+			if took := time.Since(began); chunksTook > 2*outage || took > chunksTook+2*time.Second {
+				t.Errorf("after an outage of %v, the chunks arrive at %v, the report at %v", outage, chunksTook, took)
 			}
 		})
 	}

@@ -15,6 +15,7 @@ _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
 # A quick try ends the allowance, and a slow one renews it.
 _QUICK_TRY, _SLOW_TRY = 0.25, 2.0
 _ALLOWANCE_LASTS = 60.0
+_HEADROOM = 4  # a renewed allowance is at most this many times what the try has needed
 
 
 class Uplink:
@@ -102,6 +103,7 @@ class Uplink:
         elif self._timeouts and size < self._stalled_size / 2:
             return  # it says little about much larger requests
         elif now - began > _SLOW_TRY and began < self._slow_until:
+            self._allowance = min(self._allowance, max(_HEADROOM * projected, _SLOW_AFTER))
             self._slow_until = now + _ALLOWANCE_LASTS
         self._timeouts = 0
 

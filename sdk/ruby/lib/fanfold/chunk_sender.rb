@@ -16,9 +16,6 @@ module Fanfold
     # Chunks are not tried for this long after they were refused. A proxy may block a client that
     # causes many errors.
     REFUSED_SECONDS = 60
-    # After a report was rejected, those that are as large go straight to chunks for this long. On a slow
-    # link, their uploads would use up the time in which their jobs must be reported.
-    REJECTED_SECONDS = 60
     OVERTIME_SECONDS = 7 # the cluster repeats a task that is not reported 10 s after its timeout
     AFTER_DRAIN_SECONDS = 0.5 # the worker waits 2 s for its last reports, which must include the failures
 
@@ -28,18 +25,9 @@ module Fanfold
       @drain_end = drain_end
       @turn = Mutex.new
       @refused_until = 0
-      @rejection = [Float::INFINITY, nil, 0] # a report's size, its error, and until when that counts
     end
 
     def refused? = Fanfold.now < @refused_until
-
-    def rejected(bytes, error) = @rejection = [bytes, error, Fanfold.now + REJECTED_SECONDS]
-
-    # Returns the error 413 that a report of that size is expected to get, or nil.
-    def rejection_of(bytes)
-      least, error, valid_until = @rejection
-      error if bytes >= least && Fanfold.now < valid_until && !refused?
-    end
 
     def fit?(attempt, report) = !refused? && ChunkedReport.fit?(attempt, report)
 

@@ -6,7 +6,8 @@ module Fanfold
   # thread, so that the others overtake one that never passes. A worker's slots limit those threads.
   class Reporter
     BATCH_BYTES = 256 << 10
-    # On a slow link, a proxy hangs up on a larger request before the worker has read its response 413.
+    # A larger request asks first whether it may be sent. Otherwise the worker would read a response 413
+    # only after the upload, for which a shutdown may leave no time.
     USUAL_BODY_LIMIT = 1 << 20
     MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
     # These say nothing about a request's content, and an empty request needs no leader.
@@ -124,7 +125,7 @@ module Fanfold
       return false if in_the_way?(reports)
 
       while (error = post(session, reports, retry_for: QUIET_SECONDS))
-        note_too_large(entries.first, error) if error.status == 413 && entries.one?
+        entries.first.too_large = error if error.status == 413 && entries.one?
         return false if error.status == 413
         # The outage may have ended just before the empty request.
         return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
@@ -135,15 +136,10 @@ module Fanfold
       true
     end
 
-    def note_too_large(entry, error)
-      entry.too_large = error
-      @chunks.rejected(entry.report.bytesize, error) if @chunks.fit?(entry.attempt, entry.report)
-    end
-
     # Whether later reports would have to wait long for these.
     def in_the_way?(reports)
       bytes = reports.sum(&:bytesize)
-      (@large_request.locked? && bytes > BATCH_BYTES) || @chunks.rejection_of(bytes) || @connection.uplink.slow?(bytes)
+      (@large_request.locked? && bytes > BATCH_BYTES) || @connection.uplink.slow?(bytes)
     end
 
     # Returns the thread. Its error is raised by run.
@@ -176,17 +172,16 @@ module Fanfold
     def upload(attempt, report, earlier_error, &)
       return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
 
-      presumed = @chunks.rejection_of(report.bytesize) unless earlier_error
-      error = earlier_error || presumed || yield
-      @chunks.rejected(report.bytesize, error) if error&.status == 413 && !presumed
-      unanswered = error && error.status.nil? && report.bytesize > USUAL_BODY_LIMIT
-      return error unless error&.status == 413 || unanswered
+      error = earlier_error || yield
+      return error unless error&.status == 413 || unanswered?(report, error)
       return if @chunks.deliver(attempt, report)
-      return error unless @chunks.refused?
 
       # Another backend may accept the whole report.
-      @body_limit.upload(attempt, report.bytesize, presumed ? nil : error, &)
+      @chunks.refused? ? @body_limit.upload(attempt, report.bytesize, error, &) : error
     end
+
+    # With the status 417, a proxy declines to say whether it accepts the size.
+    def unanswered?(report, error) = error && [nil, 417].include?(error.status) && report.bytesize > USUAL_BODY_LIMIT
 
     # A shutdown cuts the pause short, because it waits only briefly for the last reports.
     def rest(attempt, seconds)
@@ -279,7 +274,8 @@ module Fanfold
     # Makes one try, and returns whether the cluster has accepted all the reports.
     def accepted?(session, reports)
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
-      response = request("/v1/worker/report", body)
+      headers = body.bytesize > USUAL_BODY_LIMIT ? { "Expect" => "100-continue" } : {}
+      response = request("/v1/worker/report", body, headers)
       Connection.expect_from_node(response, "rejected")
       @body_limit.passed(reports.sum(&:bytesize))
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }

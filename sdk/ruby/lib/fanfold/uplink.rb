@@ -14,6 +14,7 @@ module Fanfold
     QUICK_TRY = 0.25 # ends the allowance
     SLOW_TRY = 2 # renews it
     ALLOWANCE_LASTS = 60
+    HEADROOM = 4 # a renewed allowance is at most this many times what the try has needed
 
     def initialize
       @lock = Mutex.new
@@ -72,8 +73,13 @@ module Fanfold
 
         @timeouts = 0
         @slow_until = -Float::INFINITY if is_fast
-        @slow_until = Fanfold.now + ALLOWANCE_LASTS if took > SLOW_TRY && began < @slow_until
+        renew(projected) if took > SLOW_TRY && began < @slow_until
       end
+    end
+
+    def renew(needed)
+      @allowance = (HEADROOM * needed).clamp(SLOW_AFTER, @allowance)
+      @slow_until = Fanfold.now + ALLOWANCE_LASTS
     end
   end
   private_constant :Uplink

@@ -13,6 +13,7 @@ const maxAllowance = 120_000; // a node waits no longer for the body of a reques
 const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
+const headroom = 4; // a renewed allowance is at most this many times what the try has needed
 
 /** Makes a try with that timeout. If it gets a signal, that can end it sooner. */
 type Send<T> = (timeout: number, abandoned?: AbortSignal) => Promise<T>;
@@ -88,6 +89,7 @@ export class Uplink {
     } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {
       return; // it says little about much larger requests
     } else if (took > slowTry && began < this.#slowUntil) {
+      this.#allowance = Math.min(this.#allowance, Math.max(headroom * projected, slowAfter));
       this.#slowUntil = now() + allowanceLasts;
     }
     this.#timeouts = 0;
