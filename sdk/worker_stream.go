@@ -404,12 +404,13 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	size := m.SizeVT()
 	hasItems := len(m.Reports) == 1 && m.Reports[0].Items != nil
 	divisible := len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1 || hasItems
-	if size > p.sendMax && divisible {
+	s := p.session
+	client := s.worker.client
+	if divisible && (size > p.sendMax || client.router.IsTooSlowFor(size)) {
 		return p.sendInParts(m)
 	}
-	s := p.session
 	s.mu.Lock()
-	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
+	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: client.cfg.Namespace, Work: m}
 	s.mu.Unlock()
 	send := func(ctx context.Context) error {
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
@@ -418,7 +419,11 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		}
 		return err
 	}
-	err := s.worker.client.router.SendWork(p.ctx, p.base, size, send)
+	began := time.Now()
+	err := client.router.SendWork(p.ctx, p.base, size, send)
+	if errors.Is(err, wire.ErrSilent) && client.router.IsTooSlowFor(size) {
+		client.noteRetriedTransfer(uploadCall.transfer, began, err)
+	}
 	switch {
 	case !errors.Is(err, wire.ErrBodyTooLarge):
 		return err

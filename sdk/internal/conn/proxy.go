@@ -169,9 +169,10 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 			limit = TryTimeout
 		}
 		allowance, worthwhile := r.uplink.begin(size)
+		limit = max(limit, min(allowance, maxMessageAllowance))
 		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
-		stop := timeout.AfterFunc(wait+max(limit, allowance), cancel)
+		stop := timeout.AfterFunc(wait+limit, cancel)
 		stopWatching := context.AfterFunc(worthwhile, cancel)
 		err := request(try, wait)
 		timedOut := !stop() && err != nil

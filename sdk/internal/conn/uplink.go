@@ -17,6 +17,9 @@ const (
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 	slowAfter, slowAfterTimeouts = 10 * time.Second, 8
 	maxAllowance                 = 2 * time.Minute // a node waits no longer for the body of a request
+	// All reports wait behind a worker's message, and the cluster repeats a task that is not reported
+	// 20 s after its timeout.
+	maxMessageAllowance = 15 * time.Second
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
 	allowanceLasts    = time.Minute
@@ -41,6 +44,9 @@ func (r *Router) IsUplinkSlow() bool {
 	defer r.uplink.mu.Unlock()
 	return time.Now().Before(r.uplink.slowUntil)
 }
+
+// IsTooSlowFor reports whether a message of that size currently gets more time.
+func (r *Router) IsTooSlowFor(size int) bool { return size >= largeRequest && r.IsUplinkSlow() }
 
 // begin returns the least timeout for a new try of about size bytes, and a context that ends if the
 // try must be abandoned sooner.

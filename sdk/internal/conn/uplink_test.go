@@ -32,7 +32,7 @@ func sendWork(t *testing.T, router *Router, size int, needs time.Duration) time.
 func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		router := &Router{paths: map[string]*path{}}
-		const size, needs = 200 << 10, 100 * time.Second
+		const size, needs = 200 << 10, 14 * time.Second
 		sendWork(t, router, size, needs)
 		defer time.Sleep(time.Second) // the timers of the tries must end
 		if took := sendWork(t, router, size, needs); took != needs {
@@ -48,6 +48,24 @@ func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 		sendWork(t, router, size, time.Millisecond)
 		if got, _ := router.uplink.begin(size); got != 0 {
 			t.Errorf("on a fast link, a frozen node would hold a message up for %v", got)
+		}
+	})
+}
+
+func TestSendWork_ALostMessageHoldsUpLaterReportsOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		router := &Router{paths: map[string]*path{}}
+		recovery := time.Now().Add(70 * time.Second)
+		send := func(ctx context.Context) error {
+			if time.Now().Before(recovery) {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+		for router.SendWork(t.Context(), "http://proxy", 100<<10, send) != nil {
+		}
+		if late := time.Since(recovery); late > 15*time.Second {
+			t.Errorf("the message passes %v after the route has recovered", late)
 		}
 	})
 }

@@ -16,6 +16,9 @@ _WAIT = 2.0  # short, because a request that has reached a frozen node looks the
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
+# All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after
+# its timeout.
+_ALLOWANCE_MAX = 15.0
 _BACKEND_DOWN = (502, 503, 504)
 
 
@@ -52,7 +55,7 @@ class Polling:
         logs, reports = message.get("logs", []), message.get("reports", [])
         size = len(json.dumps(request))
         divisible = len(logs) + len(reports) > 1
-        if divisible and size > _REQUEST_MAX:
+        if divisible and (size > _REQUEST_MAX or self._nodes.uplink.is_too_slow_for(size)):
             self._send_in_parts(message)
             return
         call = functools.partial(self._send_work, request)
@@ -140,11 +143,14 @@ class Polling:
             raise Lost(EOFError("the channel is closed"), False)
         nodes, polls = self._nodes, method == "PollWork"
         uploaded = 0 if polls else len(body)
-        conn.sock.settimeout(max(timeout, nodes.uplink.allowance(uploaded)))
+        allowance = min(nodes.uplink.allowance(uploaded), _ALLOWANCE_MAX)
+        conn.sock.settimeout(max(timeout, allowance))
         try:
             with nodes.uplink.measure(uploaded):
                 answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
-        except Lost:
+        except Lost as e:
+            if isinstance(e.__cause__, socket.timeout):
+                nodes.uplink.warn(uploaded)
             if conn.sock is not None:
                 self._stalled.append(self._connections.pop(method))
             raise

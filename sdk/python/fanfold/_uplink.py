@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import math
 import socket
 import time
 from collections.abc import Iterator
 
+_log = logging.getLogger("fanfold")
+
+_WARN_EVERY = 60.0
 _LARGE_REQUEST = 32 << 10
 # A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 _SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
@@ -37,6 +41,7 @@ class Uplink:
         self._stalled_size = 0
         self._allowance = 0.0
         self._slow_until = -math.inf
+        self._warning_due = -math.inf
         self._long_tries: set[socket.socket] = set()
 
     def allowance(self, size: int) -> float:
@@ -55,6 +60,18 @@ class Uplink:
 
     def unwatch(self, sock: socket.socket) -> None:
         self._long_tries.discard(sock)
+
+    def is_too_slow_for(self, size: int) -> bool:
+        return size >= _LARGE_REQUEST and self.is_slow()
+
+    def warn(self, size: int) -> None:
+        """Is told of a message that timed out. Its jobs would seem to hang in their tasks."""
+        if self.is_too_slow_for(size) and time.monotonic() >= self._warning_due:
+            self._warning_due = time.monotonic() + _WARN_EVERY
+            _log.warning(
+                "the upload of a result keeps timing out, and is retried: on a slow link, lower "
+                "the worker's concurrency, or return smaller results"
+            )
 
     def is_slow(self) -> bool:
         return time.monotonic() < self._slow_until

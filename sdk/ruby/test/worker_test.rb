@@ -174,6 +174,20 @@ class WorkerTest < FanfoldTest
     end
   end
 
+  def test_a_large_report_asks_whether_it_may_be_sent
+    server = TCPServer.new("127.0.0.1", 0)
+    connection = Fanfold.const_get(:Connection).new("127.0.0.1:#{server.addr[1]}", nil, nil)
+    reporter = Fanfold.const_get(:Reporter).new(connection, "n") { Float::INFINITY }
+    sender = Thread.new { reporter.send(:post, "s", ["1" * (2 << 20)]) }
+    socket = server.accept
+    assert_match(/^expect: 100-continue/i, socket.gets("\r\n\r\n"))
+    socket.write("HTTP/1.1 413 No\r\nContent-Length: 0\r\n\r\n")
+    assert_equal 413, sender.value.status
+    assert_empty socket.read
+  ensure
+    [socket, server].compact.each(&:close)
+  end
+
   def test_a_result_fails_if_its_chunks_are_rejected_too
     use_own_namespace
     chunks = 0

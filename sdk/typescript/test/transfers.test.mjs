@@ -96,7 +96,7 @@ test("a large report of a polling worker gets more time while the link is slow",
   for (let i = 0; i < 7; i++) await assert.rejects(channel.send({ reports }));
   nodes.uplink.silent(100); // so a node was to blame
   for (let i = 0; i < 9; i++) await assert.rejects(channel.send({ reports }));
-  assert.equal(silence(), 32_000);
+  assert.equal(silence(), 15_000);
 });
 
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {

@@ -13,6 +13,7 @@ const maxAllowance = 120_000; // a node waits no longer for the body of a reques
 const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
+const warnEvery = 60_000;
 const headroom = 4; // a renewed allowance is at most this many times what the try has needed
 
 /** Makes a try with that timeout. If it gets a signal, that can end it sooner. */
@@ -27,16 +28,17 @@ export class Uplink {
   #stalledSize = 0;
   #allowance = 0;
   #slowUntil = -Infinity;
+  #nextWarning = 0;
   readonly #longTries = new Set<AbortController>();
 
   /** `fullTry` is the longest timeout without an allowance. */
   constructor(readonly fullTry: number) {}
 
-  /** Makes a try of `size` bytes. `send` gets its timeout, which is at least `usual`. */
-  async measure<T>(size: number, usual: number, send: Send<T>): Promise<T> {
+  /** Makes a try of `size` bytes. `send` gets its timeout, which is from `usual` to `most`. */
+  async measure<T>(size: number, usual: number, send: Send<T>, most = maxAllowance): Promise<T> {
     if (size < largeRequest) return send(usual);
     const began = now();
-    const timeout = Math.max(usual, this.#leastTimeout());
+    const timeout = Math.max(usual, Math.min(this.#leastTimeout(), most));
     try {
       const response = await (timeout < slowAfter ? send(timeout) : this.#sendLong(timeout, send));
       this.#noteAnswer(size, began);
@@ -47,6 +49,18 @@ export class Uplink {
       else this.#noteAnswer(size, began);
       throw error;
     }
+  }
+
+  /** Whether a request of that size currently gets more time. */
+  isTooSlowFor(size: number): boolean {
+    return size >= largeRequest && now() < this.#slowUntil;
+  }
+
+  /** Whether the user should now learn that a request of that size keeps timing out. */
+  isWarningDue(size: number): boolean {
+    if (!this.isTooSlowFor(size) || now() < this.#nextWarning) return false;
+    this.#nextWarning = now() + warnEvery;
+    return true;
   }
 
   /** Learns of any request that a node leaves unanswered. If that is small, the link is not to blame. */

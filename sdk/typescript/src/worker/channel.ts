@@ -13,7 +13,12 @@ import type { Session } from "./session";
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
 const pollGrace = 2000;
 const usualSilence = pollWait + pollGrace;
+/** All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after its timeout. */
+const maxSilence = 15_000;
 const backendDown = [502, 503, 504];
+
+const slowLinkWarning = "the upload of a result keeps timing out, and is retried: " +
+  "on a slow link, lower the worker's concurrency, or return smaller results";
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -95,13 +100,15 @@ export class PollChannel implements Channel {
     const { session } = this;
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const { reports = [], logs = [] } = work;
+    const divisible = reports.length + logs.length > 1;
+    if (divisible && session.nodes.uplink.isTooSlowFor(request.length)) return this.#sendInParts(work);
     const call = (): Promise<WorkResponse> => this.#sendWork(request, logs.length > 0);
     let response: WorkResponse;
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
       if (!isOverBodyLimit(error)) throw error;
-      if (reports.length + logs.length > 1) return this.#sendInParts(work);
+      if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
       if (!reports[0]) throw error;
       session.setAside(reports[0]);
@@ -122,12 +129,12 @@ export class PollChannel implements Channel {
       return this.#call("SendWork", request, silence);
     };
     try {
-      return await uplink.measure(request.length, usualSilence, send);
+      return await uplink.measure(request.length, usualSilence, send, maxSilence);
     } catch (error) {
       // The node may have got the request, and would store its logs twice.
       if (hasLogs || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
     }
-    return uplink.measure(request.length, usualSilence, send);
+    return uplink.measure(request.length, usualSilence, send, maxSilence);
   }
 
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
@@ -145,6 +152,7 @@ export class PollChannel implements Channel {
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
     const onSilence = (): void => {
       nodes.uplink.silent(body.length);
+      if (nodes.uplink.isWarningDue(body.length)) this.session.post(["warn", slowLinkWarning]);
       this.onSilence();
     };
     const timer = this.answered ? setInterval(onSilence, silence) : undefined;
