@@ -79,7 +79,7 @@ class Outbox:
         errors. If that passes, the next one follows.
         """
         entry = self.unanswered.get(fence_of(report["fence"]))
-        if entry is None or "release" in entry.report:  # it has been answered or replaced
+        if entry is None or entry in self.unsent:  # it has been answered or replaced
             return
         entry.log = None  # it went ahead of the report
         self._oversized.add(entry)

@@ -175,7 +175,7 @@ export class Nodes {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
     const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
     const timer = abortWhenSilent(request, timeout, () => this.uplink.silent(body.length));
-    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, unlike to a later request")));
+    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, but another upload passed")));
     try {
       const response = await this.response(node, request.end(body));
       if (response.headers["fanfold-follower"]) this.#lookForLeader(node);

@@ -132,7 +132,7 @@ export class Outbox {
    */
   setAside({ fence = "" }: Report): void {
     const entry = this.#entries.get(fence);
-    if (entry?.state !== "sent" || entry.report.release) return; // it has been answered or replaced
+    if (entry?.state !== "sent") return; // it has been answered or replaced
     entry.state = "oversized";
     entry.log = undefined; // it went ahead of the report
     this.#oversized.set(entry, sizeOfOutcome(entry.report));
