@@ -537,6 +537,7 @@ internal sealed class Connection : IDisposable
     private readonly HttpClient reserved;
     private readonly string[] nodes;
     private readonly Uplink uplink = new(() => Environment.TickCount64);
+    private volatile bool isExpectRefused; // by a proxy, which then gets large reports unasked
     private int current;
 
     internal Connection(FanfoldOptions options, string? token)
@@ -644,7 +645,7 @@ internal sealed class Connection : IDisposable
         limit.CancelAfter(Math.Max(5000, allowanceMs) + size / 1000);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
-        if (isResult && size > UsualBodyLimit) request.Headers.ExpectContinue = true;
+        if (isResult && size > UsualBodyLimit && !isExpectRefused) request.Headers.ExpectContinue = true;
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
         try
         {
@@ -652,6 +653,7 @@ internal sealed class Connection : IDisposable
                 ? reserved.Send(request, HttpCompletionOption.ResponseHeadersRead, limit.Token)
                 : await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, limit.Token);
             limit.CancelAfter(60_000); // the body may be large
+            if ((int)response.StatusCode == 417) isExpectRefused = true;
             var bytes = blocking
                 ? ReadBody(response, limit.Token)
                 : await response.Content.ReadAsByteArrayAsync(limit.Token);
@@ -1326,7 +1328,7 @@ internal sealed class Worker(
     // unless it is retried until the outage is over.
     private async Task<bool> IsIgnoredAsync(Running of, Posted posted) =>
         posted is { Bytes: > Connection.UsualBodyLimit, Error: FanfoldException failed } &&
-        LastTryOf(failed).Status is 0 or 417 && // the proxy declines to say whether it accepts the size
+        LastTryOf(failed).Status == 0 &&
         await PostAsync(of, [], retryFor: TimeSpan.Zero) is { Error: null };
 
     private static FanfoldException LastTryOf(FanfoldException e) => e.InnerException as FanfoldException ?? e;

@@ -184,6 +184,16 @@ class WorkerTest < FanfoldTest
     socket.write("HTTP/1.1 413 No\r\nContent-Length: 0\r\n\r\n")
     assert_equal 413, sender.value.status
     assert_empty socket.read
+
+    # A proxy that refuses the question is not asked again.
+    [true, false].each do |asks|
+      sender = Thread.new { reporter.send(:post, "s", ["1" * (2 << 20)]) }
+      socket.close
+      socket = server.accept
+      assert_equal asks, socket.gets("\r\n\r\n").match?(/^expect:/i)
+      asks ? socket.write("HTTP/1.1 417 No\r\nContent-Length: 0\r\n\r\n") : socket.close
+      sender.join
+    end
   ensure
     [socket, server].compact.each(&:close)
   end

@@ -91,7 +91,7 @@ module Fanfold
       http ||= connect(node)
       body = yield if block_given?
       http.read_timeout = http.write_timeout = wait + 3 + (body.to_s.bytesize / 1e6)
-      http.continue_timeout = 1 # for a request with the header Expect, which a proxy may ignore
+      http.continue_timeout = 0.3 # for a request with the header Expect, which a proxy may ignore
       response = http.send_request(body ? "POST" : "GET", node.path + path, body, @headers.merge(headers))
       raise error_of(response) unless %w[200 202].include?(response.code)
       raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i

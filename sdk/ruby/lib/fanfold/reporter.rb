@@ -44,6 +44,7 @@ module Fanfold
       @large_requests = Queue.new # one item for each that runs or waits
       @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
       @turn = Mutex.new
+      @asks = true
       @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
@@ -96,7 +97,9 @@ module Fanfold
     # Makes one try, and returns the response.
     def request(path, body, headers = {})
       limited(body.bytesize) do
-        @connection.uplink.measure(body.bytesize) { |wait| @connection.request(path, body, wait:, headers:).last }
+        @connection.uplink.measure(body.bytesize) do |wait|
+          asking(body.bytesize) { |expect| @connection.request(path, body, wait:, headers: headers.merge(expect)).last }
+        end
       end
     rescue Error => e
       pause_in_outage(e)
@@ -173,15 +176,13 @@ module Fanfold
       return @body_limit.upload(attempt, report.bytesize, earlier_error, &) unless @chunks.fit?(attempt, report)
 
       error = earlier_error || yield
-      return error unless error&.status == 413 || unanswered?(report, error)
+      unanswered = error && error.status.nil? && report.bytesize > USUAL_BODY_LIMIT
+      return error unless error&.status == 413 || unanswered
       return if @chunks.deliver(attempt, report)
 
       # Another backend may accept the whole report.
       @chunks.refused? ? @body_limit.upload(attempt, report.bytesize, error, &) : error
     end
-
-    # With the status 417, a proxy declines to say whether it accepts the size.
-    def unanswered?(report, error) = error && [nil, 417].include?(error.status) && report.bytesize > USUAL_BODY_LIMIT
 
     # A shutdown cuts the pause short, because it waits only briefly for the last reports.
     def rest(attempt, seconds)
@@ -271,11 +272,23 @@ module Fanfold
       entered&.pop
     end
 
+    # Yields the headers with which a request asks whether it may be sent. Some proxies ignore or reject
+    # that question, so a worker asks only at first, and while the answer is 413.
+    def asking(bytes)
+      return yield({}) if bytes <= USUAL_BODY_LIMIT
+
+      headers = @asks ? { "Expect" => "100-continue" } : {}
+      @asks = false
+      yield headers
+    rescue Error => e
+      @asks = true if e.status == 413
+      raise
+    end
+
     # Makes one try, and returns whether the cluster has accepted all the reports.
     def accepted?(session, reports)
       body = %({"session":"#{session}","namespace":#{@namespace},"reports":[#{reports.join(",")}]})
-      headers = body.bytesize > USUAL_BODY_LIMIT ? { "Expect" => "100-continue" } : {}
-      response = request("/v1/worker/report", body, headers)
+      response = request("/v1/worker/report", body)
       Connection.expect_from_node(response, "rejected")
       @body_limit.passed(reports.sum(&:bytesize))
       response["rejected"].each { |one| Fanfold.log("a report was rejected: #{one["message"]}") }
