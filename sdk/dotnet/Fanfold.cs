@@ -1394,6 +1394,10 @@ internal sealed class Worker(
                 await pace.WaitAsync(of.Retries++, cancel);
             }
         }
+        // A worker is not told of a hard timeout in advance, so it cannot fail the job before that.
+        logger.LogWarning(
+            "Job {Job} was canceled or timed out during the upload of its result, and may run again: " +
+            "a hard timeout must leave time for the upload", of.Task.Job);
         return false;
     }
 

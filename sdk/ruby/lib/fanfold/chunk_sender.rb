@@ -39,6 +39,7 @@ module Fanfold
         @turn.synchronize { !refused? && send_all(attempt, ChunkedReport.new(attempt, report, @namespace)) }
       end
       ended = sender.join(CHECK_SECONDS) until ended || over?(attempt)
+      warn_of_revocation(attempt) if !ended && attempt.stopped == :canceled
       ended&.value
     ensure
       sender&.kill
@@ -49,6 +50,12 @@ module Fanfold
     def deadline(attempt) = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call + AFTER_DRAIN_SECONDS].min
 
     def over?(attempt) = attempt.stopped == :canceled || Fanfold.now > deadline(attempt)
+
+    # A worker is not told of a hard timeout in advance, so it cannot fail the job before that.
+    def warn_of_revocation(attempt)
+      Fanfold.log("job #{attempt.job} was canceled or timed out during the upload of its result, and may run " \
+                  "again: a hard timeout must leave time for the upload")
+    end
 
     def send_all(attempt, chunked)
       failures = 0
