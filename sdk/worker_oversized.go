@@ -20,7 +20,8 @@ type oversized struct {
 	size   int
 }
 
-// setAside takes the only report or journal write out of a message that is too large.
+// setAside takes the only report or journal write out of a message that is too large. A report
+// of several items is queued again as one report for each.
 func (s *session) setAside(m *apiv1.WorkRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -440,9 +440,9 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	return p.Send(m)
 }
 
-// sendInParts sends a message as two. It changes m.
+// sendInParts sends a message as two, or queues the items of its only report singly. It changes m.
 func (p *polledWork) sendInParts(m *apiv1.WorkRequest) error {
-	if len(m.Logs)+len(m.Reports)+len(m.JournalWrites) == 1 { // the items of one report are sent singly
+	if len(m.Logs)+len(m.Reports)+len(m.JournalWrites) == 1 {
 		p.session.setAside(m)
 		return p.Send(m)
 	}

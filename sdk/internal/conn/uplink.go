@@ -17,8 +17,8 @@ const (
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 	slowAfter, slowAfterTimeouts = 10 * time.Second, 8
 	maxAllowance                 = 2 * time.Minute // a node waits no longer for the body of a request
-	// All reports wait behind a worker's message, and the cluster repeats a task that is not reported
-	// 20 s after its timeout.
+	// All reports wait behind a worker's message, and the cluster repeats a task that is not
+	// reported 20 s after its timeout.
 	maxMessageAllowance = 15 * time.Second
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
