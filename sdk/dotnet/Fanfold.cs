@@ -103,7 +103,7 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
 {
     private readonly CancellationTokenSource source = new();
     private int reason;
-    private ProgressReport? unsent;
+    private ProgressReport? latest, unsent;
 
     public string Job => job;
     public string Key => key;
@@ -129,8 +129,12 @@ public sealed class JobContext(string job, string key, int attempt, IReadOnlyDic
     public void Progress(long done, long total = 0, string? note = null)
     {
         var clipped = note is { Length: > 255 } ? note[..255] : note;
-        Volatile.Write(ref unsent, new(Math.Max(done, 0), Math.Max(total, 0), clipped));
+        latest = new(Math.Max(done, 0), Math.Max(total, 0), clipped);
+        Volatile.Write(ref unsent, latest);
     }
+
+    // Has the latest progress sent again, which restarts a heartbeat timeout.
+    internal void RepeatProgress() => Volatile.Write(ref unsent, latest ?? new(0, 0, null));
 
     internal sealed record ProgressReport(long Done, long Total, string? Note);
 
@@ -530,6 +534,7 @@ internal sealed class Connection : IDisposable
     // A larger report asks first whether it may be sent. Otherwise the worker would read a response 413
     // only after the upload, for which a shutdown may leave no time.
     internal const int UsualBodyLimit = 1 << 20;
+    private const string JsonType = "application/json";
     // The depth is above the cluster's limit, so that one job's input cannot spoil a whole poll.
     internal static readonly JsonSerializerOptions Wire = new() { PropertyNamingPolicy = JsonNamingPolicy.CamelCase, MaxDepth = 10_100 };
     private readonly HttpClient http;
@@ -563,6 +568,8 @@ internal sealed class Connection : IDisposable
     // It accepts any JSON, such as a proxy may send.
     internal static JsonElement? Member(JsonElement of, string name) =>
         of.ValueKind == JsonValueKind.Object && of.TryGetProperty(name, out var value) ? value : null;
+
+    internal static FanfoldException NotFromNode() => new("HTTP", "the response is not from a node") { Status = 200 };
 
     // Makes one try on the caller's thread, which works even if the thread pool is exhausted.
     internal JsonElement Send(string path, object request) =>
@@ -644,7 +651,8 @@ internal sealed class Connection : IDisposable
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
         limit.CancelAfter(Math.Max(5000, allowanceMs) + size / 1000);
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
-        if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/json") } };
+        var type = url.EndsWith(ValueStream.Path, StringComparison.Ordinal) ? ValueStream.MediaType : JsonType;
+        if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new(type) } };
         if (isResult && size > UsualBodyLimit && !isExpectRefused) request.Headers.ExpectContinue = true;
         if (chunkOf is not null) request.Headers.Add("X-Fanfold-Namespace", chunkOf);
         try
@@ -657,7 +665,9 @@ internal sealed class Connection : IDisposable
             var bytes = blocking
                 ? ReadBody(response, limit.Token)
                 : await response.Content.ReadAsByteArrayAsync(limit.Token);
-            var isJson = response.Content.Headers.ContentType?.MediaType == "application/json";
+            var responseType = response.Content.Headers.ContentType?.MediaType;
+            if (responseType == ValueStream.MediaType) return Decode(ValueStream.ValueOf(bytes));
+            var isJson = responseType == JsonType;
             var json = Decode(isJson ? bytes : "{}"u8);
             return (int)response.StatusCode switch { 200 when isJson => json, 202 => default, var status => throw ErrorOf(status, json) };
         }
@@ -832,6 +842,38 @@ internal sealed class Uplink(Func<long> clock)
     }
 }
 
+// The encoding of ReadValue, a streaming call of the Connect protocol. Each message follows a byte of flags
+// and its length.
+internal static class ValueStream
+{
+    internal const string Path = "/fanfold.v1.Fanfold/ReadValue";
+    internal const string MediaType = "application/connect+json";
+    private const int PrefixBytes = 5;
+
+    internal static byte[] Request(object fields)
+    {
+        var message = Connection.Encode(fields);
+        var prefix = new byte[PrefixBytes];
+        BinaryPrimitives.WriteInt32BigEndian(prefix.AsSpan(1), message.Length);
+        return [.. prefix, .. message];
+    }
+
+    // Returns the JSON of the value. After an error in the stream, it is incomplete.
+    internal static byte[] ValueOf(ReadOnlySpan<byte> response)
+    {
+        List<byte> value = [];
+        while (response.Length >= PrefixBytes)
+        {
+            var length = BinaryPrimitives.ReadUInt32BigEndian(response[1..]);
+            var end = (int)Math.Min(PrefixBytes + (long)length, response.Length);
+            var message = Connection.Decode(response[PrefixBytes..end]);
+            value.AddRange(Connection.Member(message, "data")?.GetBytesFromBase64() ?? []);
+            response = response[end..];
+        }
+        return [.. value];
+    }
+}
+
 // The requests that report a result in chunks, through the full API. That needs the fields of the lease,
 // whose encoding is in cluster/internal/httpapi/lease.go.
 internal sealed class ChunkedReport(string session, string space, byte[] lease, byte[] result)
@@ -849,6 +891,8 @@ internal sealed class ChunkedReport(string session, string space, byte[] lease, 
         JsonMarshal.GetRawUtf8Value(result).Length is > ChunkBytes and <= MaxResultBytes &&
         Base64Url.IsValid(lease, out var length) && length == LeaseBytes;
 
+    internal static int StepOf(byte[] lease) => BinaryPrimitives.ReadInt32BigEndian(lease.AsSpan(16));
+
     // Makes the next request, and returns whether the report is answered. After an error, the next call
     // repeats the request.
     internal async Task<bool> AdvanceAsync(Func<string, byte[], Task<JsonElement>> send)
@@ -857,16 +901,15 @@ internal sealed class ChunkedReport(string session, string space, byte[] lease, 
         if (offset >= result.Length) return IsAnswered(await send(Service + "SendWork", EncodeReport()));
         var data = result[offset..Math.Min(offset + ChunkBytes, result.Length)];
         var request = Connection.Encode(new { blob, index = sums.Count, data, result = true });
-        if (Connection.Member(await send(Service + "PutChunk", request), "index") is null) throw NotFromNode();
+        var response = await send(Service + "PutChunk", request);
+        if (Connection.Member(response, "index") is null) throw Connection.NotFromNode();
         sums.Add(SHA256.HashData(data));
         return false;
     }
 
-    internal static FanfoldException NotFromNode() => new("HTTP", "the response is not from a node") { Status = 200 };
-
     private byte[] EncodeReport()
     {
-        var step = BinaryPrimitives.ReadUInt32BigEndian(lease.AsSpan(16));
+        var step = StepOf(lease);
         var shard = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(20));
         var index = BinaryPrimitives.ReadUInt64BigEndian(lease.AsSpan(28));
         var pos = BinaryPrimitives.ReadUInt32BigEndian(lease.AsSpan(36));
@@ -882,7 +925,10 @@ internal sealed class ChunkedReport(string session, string space, byte[] lease, 
 
     private bool IsAnswered(JsonElement response)
     {
-        if (Connection.Member(response, "acks") is not { ValueKind: JsonValueKind.Array } acks) throw NotFromNode();
+        if (Connection.Member(response, "acks") is not { ValueKind: JsonValueKind.Array } acks)
+        {
+            throw Connection.NotFromNode();
+        }
         var ack = acks.EnumerateArray().FirstOrDefault();
         var code = Connection.Member(ack, "code")?.ToString() ?? "";
         var accepted = Connection.Member(ack, "accepted") is { ValueKind: JsonValueKind.True };
@@ -1038,6 +1084,9 @@ internal sealed class Worker(
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
+        internal long Received { get; } = Now;
+        // The cluster also tells a worker to stop an attempt at its timeout, but then still accepts a result.
+        internal bool IsRevoked => Context.Stopped == StopReason.Canceled && Now < Deadline - ClockLagMs;
         internal int Retries { get; set; } // of its report
         // It is set by the handler's end or by the shutdown, whichever comes first.
         internal TaskCompletionSource<object> Report { get; } = new();
@@ -1062,11 +1111,15 @@ internal sealed class Worker(
     // The cluster repeats a task that is not reported 10 s after its timeout, so its job must fail sooner.
     private const int OvertimeMs = 7000;
     private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
+    private const int FailureMs = 1500; // likewise before a hard timeout, but at most half of the time left
+    private const int ClockLagMs = 1000; // a timeout begins a little earlier for the cluster
+    private const int GraphTries = 3, GraphPauseMs = 1000;
     private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan QuietRetries = TimeSpan.FromSeconds(15); // a failover is shorter
+    private static readonly TimeSpan BriefRetries = TimeSpan.FromSeconds(2);
     private static readonly Lock PoolSize = new();
 
     private readonly Dictionary<string, Handler> handlers = registered.ToDictionary(handler => handler.Name);
@@ -1197,7 +1250,7 @@ internal sealed class Worker(
             ttlMs = LeaseMs,
             waitMs = StoppingFor < 0 ? HeartbeatMs : PollPaceMs(StoppingFor),
         }).Deserialize<Polled>(Connection.Wire);
-        if (polled?.Session is null) throw new FanfoldException("HTTP", "the response is not from a node");
+        if (polled?.Session is null) throw Connection.NotFromNode();
         var opened = polled.Session != session;
         if (opened && session is not null)
         {
@@ -1315,13 +1368,25 @@ internal sealed class Worker(
         Posted? first = null;
         if (report is Success success && !AreChunksRefused && ChunkedReport.Fit(success.Lease, success.Result))
         {
-            first = await PostAsync(of, [report]);
+            first = await PostWholeAsync(of, success);
             var error = first.Value.Error;
             if (!BodyLimit.IsExceeded(error) && !await IsIgnoredAsync(of, first.Value)) return error;
             if (await DeliverInChunksAsync(of, success)) return null;
             if (!AreChunksRefused) return error; // otherwise, another backend may accept the whole report
         }
         return await bodyLimit.UploadAsync(of.Context, first, () => PostAsync(of, [report]));
+    }
+
+    // Posts a large result. If a proxy seems to ignore it, chunks need the time, so it gets only one more try.
+    // That try passes if just one node was frozen.
+    private async Task<Posted> PostWholeAsync(Running of, Success success)
+    {
+        var began = Now;
+        var posted = await PostAsync(of, [success], BriefRetries);
+        var left = QuietRetries - TimeSpan.FromMilliseconds(Now - began);
+        if (posted.Error is not FanfoldException { Transient: true } || left <= TimeSpan.Zero) return posted;
+        var isIgnored = await IsIgnoredAsync(of, posted);
+        return await PostAsync(of, [success], isIgnored ? TimeSpan.Zero : left);
     }
 
     // Whether a proxy leaves a report unanswered for its size. In an outage, an empty one fails too,
@@ -1338,16 +1403,20 @@ internal sealed class Worker(
     // rate limit.
     private async Task<bool> DeliverInChunksAsync(Running of, Success success)
     {
+        if (of.IsRevoked) return false;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(ended.Token, drainEnding.Token);
         var left = Math.Max(of.Deadline - Now, -OvertimeMs);
         if (left < int.MaxValue - OvertimeMs) limit.CancelAfter((int)left + OvertimeMs);
+        var lease = Base64Url.DecodeFromChars(success.Lease);
+        var watching = WatchHardTimeoutAsync(of, ChunkedReport.StepOf(lease), limit);
+        // The handler has ended, so it does not hang.
+        using var heartbeats = new Timer(_ => of.Context.RepeatProgress(), null, 0, 250);
         try
         {
             await chunkTurn.WaitAsync(limit.Token);
             try
             {
                 var result = JsonMarshal.GetRawUtf8Value(success.Result).ToArray();
-                var lease = Base64Url.DecodeFromChars(success.Lease);
                 var chunked = new ChunkedReport(of.Session, options.Namespace, lease, result);
                 return !AreChunksRefused && await SendChunksAsync(of, chunked, limit.Token);
             }
@@ -1360,6 +1429,42 @@ internal sealed class Worker(
         {
             return false;
         }
+        finally
+        {
+            await limit.CancelAsync();
+            await watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // Cancels the chunks before a hard timeout, which only the job's graph tells.
+    private async Task WatchHardTimeoutAsync(Running of, int step, CancellationTokenSource chunks)
+    {
+        var graph = await ReadGraphAsync(of.Task.Job, chunks.Token);
+        if (Connection.Member(graph, "steps") is not { } steps) return;
+        if (Connection.Member(steps[step], "options") is not { } ofStep) return;
+        if (Connection.Member(ofStep, "hard_timeout_ms") is not { } timeout) return;
+        var left = Math.Clamp(of.Received + timeout.GetInt64() - Now, 0, int.MaxValue);
+        await Task.Delay((int)(left - Math.Min(left / 2, FailureMs)), chunks.Token);
+        await chunks.CancelAsync();
+    }
+
+    // The result is undefined if the graph cannot be read.
+    private async Task<JsonElement> ReadGraphAsync(string id, CancellationToken cancel)
+    {
+        var request = ValueStream.Request(new { id, options.Namespace, graph = true });
+        for (var i = 0; i < GraphTries; i++)
+        {
+            try
+            {
+                return await nodes.SendBodyAsync(ValueStream.Path, request, TimeSpan.Zero, cancel);
+            }
+            catch (FanfoldException e)
+            {
+                if (!e.Transient) break;
+                await Task.Delay(GraphPauseMs, cancel);
+            }
+        }
+        return default;
     }
 
     // An error is final if it comes several times both before and after an empty report has passed.
@@ -1367,7 +1472,7 @@ internal sealed class Worker(
     {
         Task<JsonElement> Send(string path, byte[] body) =>
             nodes.SendBodyAsync(path, body, TimeSpan.Zero, cancel, isResult: true, chunkOf: options.Namespace);
-        for (var failures = 0; of.Context.Stopped != StopReason.Canceled;)
+        for (var failures = 0; !of.IsRevoked;)
         {
             try
             {
@@ -1394,10 +1499,9 @@ internal sealed class Worker(
                 await pace.WaitAsync(of.Retries++, cancel);
             }
         }
-        // A worker is not told of a hard timeout in advance, so it cannot fail the job before that.
         logger.LogWarning(
-            "Job {Job} was canceled or timed out during the upload of its result, and may run again: " +
-            "a hard timeout must leave time for the upload", of.Task.Job);
+            "Job {Job} was canceled or has timed out during the upload of its result; " +
+            "after a timeout, it may run again", of.Task.Job);
         return false;
     }
 
@@ -1437,7 +1541,7 @@ internal sealed class Worker(
                 beforeRetry: () => pace.WaitAsync(of.Retries++, ended.Token), isResult: true);
             if (Connection.Member(response, "rejected") is not { ValueKind: JsonValueKind.Array } rejected)
             {
-                return new(false, body.Length, ChunkedReport.NotFromNode());
+                return new(false, body.Length, Connection.NotFromNode());
             }
             pace.Passed();
             return new(rejected.GetArrayLength() == 0, body.Length, null);

@@ -149,6 +149,38 @@ internal static class WorkerTests
         Check.Equal(1, chunks); // a proxy may block a client that causes many errors
     }
 
+    public static async Task AResultFailsIfItsChunksCannotPassBeforeAHardTimeout(App app)
+    {
+        await using var proxy = await StartProxy(app, body =>
+            body.Length > 500_000 ? 413 : body.Contains("\"blob\"") ? 503 : null);
+        app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        var result = app.Jobs.ResultAsync<string>(await SubmitWith(app, "hard_timeout_ms", 2500));
+        await Check.Fails("JOB_FAILED", result);
+        Check.Equal(true, result.Exception!.InnerException!.Message.Contains("413"));
+    }
+
+    public static async Task ChunksOutlastAHeartbeatTimeout(App app)
+    {
+        var blocked = Task.Delay(5000);
+        await using var proxy = await StartProxy(app, body =>
+            body.Length > 500_000 ? 413 : body.Contains("\"blob\"") && !blocked.IsCompleted ? 503 : null);
+        app.Handle(new JobType<int>("text"), length => new string('x', length));
+        await app.StartAsync();
+        var result = await app.Jobs.ResultAsync<string>(await SubmitWith(app, "heartbeat_ms", 1500));
+        Check.Equal(600_000, result?.Length);
+    }
+
+    public static async Task AResultWhoseReportGetsNoResponsePassesInChunksBeforeItsTimeout(App app)
+    {
+        await using var proxy = await StartProxy(app, body => body.Length > 500_000 ? NoResponse : null);
+        var limited = new JobType<int>("text") { Attempts = 1, Timeout = TimeSpan.FromSeconds(1) };
+        var type = app.Handle(limited, length => new string('x', length));
+        await app.StartAsync();
+        var result = await app.Jobs.ResultAsync<string>(await app.Jobs.EnqueueAsync(type, 1_200_000));
+        Check.Equal(1_200_000, result?.Length);
+    }
+
     public static async Task AResultThatEndsLateInADrainPassesInChunks(App app)
     {
         app.Options.Drain = TimeSpan.FromSeconds(2);
@@ -276,6 +308,19 @@ internal static class WorkerTests
         await Check.Eventually(() => app.Logged.Any(line => line.Contains("1 unreported jobs") && line.Contains(id)));
     }
 
+    // Submits one attempt with the input 600,000, and with a step option that only other SDKs offer.
+    private static async Task<string> SubmitWith(App app, string option, int value)
+    {
+        var options = new Dictionary<string, object> { [option] = value, ["retry"] = new { max_attempts = 1 } };
+        var step = new { name = "text", kind = "task", task = "text", input = new { op = "input" }, options };
+        var graph = new { v = 1, name = "text", steps = new[] { step }, output = new { op = "step", step = "text" } };
+        var job = new { app.Options.Namespace, graph, input = new { inline = "600000"u8.ToArray() } };
+        var response = await app.Jobs.CallAsync("SubmitJobs", new { jobs = new[] { job } });
+        return response.GetProperty("results")[0].GetProperty("id").GetString()!;
+    }
+
+    private const int NoResponse = 0; // in place of a status
+
     // The proxy answers a report with the status that reject returns for its body, and a poll likewise.
     private static async Task<WebApplication> StartProxy(
         App app, Func<string, int?> reject, Func<int?>? rejectPoll = null)
@@ -289,21 +334,30 @@ internal static class WorkerTests
         proxy.Map("{**path}", async (HttpRequest request, string path) =>
         {
             const string Json = "application/json";
-            var body = await new StreamReader(request.Body).ReadToEndAsync();
+            using var bytes = new MemoryStream();
+            await request.Body.CopyToAsync(bytes);
+            var body = System.Text.Encoding.UTF8.GetString(bytes.ToArray());
             var rejection = path.EndsWith("report") || path.EndsWith("PutChunk") ? reject(body) : null;
             if (path.EndsWith("poll")) rejection = rejectPoll?.Invoke();
+            if (rejection == NoResponse)
+            {
+                request.HttpContext.Abort();
+                return Results.Empty;
+            }
             if (rejection is { } status)
             {
                 var code = status switch { 403 => "FORBIDDEN", 409 => "STALE", 503 => "NO_LEADER", _ => "NO_ROUTE" };
                 return Results.Text(status == 413 ? "[]" : $$"""{"code": "{{code}}"}""", Json, null, status);
             }
-            using var content = new StringContent(body, null, Json);
+            using var content = new ByteArrayContent(bytes.ToArray());
+            content.Headers.ContentType = new(request.ContentType ?? Json);
             const string Space = "X-Fanfold-Namespace";
             if (request.Headers[Space] is [{ } space]) content.Headers.Add(Space, space);
             using var response = request.Method == "GET"
                 ? await node.GetAsync(path + request.QueryString)
                 : await node.PostAsync(path, content);
-            return Results.Text(await response.Content.ReadAsStringAsync(), Json, null, (int)response.StatusCode);
+            var type = response.Content.Headers.ContentType?.MediaType;
+            return Results.Text(await response.Content.ReadAsByteArrayAsync(), type, (int)response.StatusCode);
         });
         await proxy.StartAsync();
         app.Options.Address = proxy.Urls.Single();

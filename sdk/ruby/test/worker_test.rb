@@ -20,6 +20,8 @@ class WorkerTest < FanfoldTest
 
     body = socket.read(head[/content-length: (\d+)/i, 1].to_i)
     status, code = reject.call(body)
+    return if status == :close
+
     error = status == 413 && !code ? "[]" : JSON.generate({ code: code || "NO_ROUTE", message: "blocked" })
     return socket.write("HTTP/1.0 #{status} No\r\nContent-Type: application/json\r\n\r\n#{error}") if status
 
@@ -29,6 +31,14 @@ class WorkerTest < FanfoldTest
     end
   ensure
     socket.close
+  end
+
+  # Submits one attempt, with step options that only other SDKs offer.
+  def submit_with(**options)
+    step = { name: "t", kind: "task", task: "t", input: { op: "input" } }
+    step[:options] = { retry: { max_attempts: 1 }, **options }
+    graph = { v: 1, name: "t", steps: [step], output: { op: "step", step: "t" } }
+    client.call("SubmitJobs", jobs: [{ graph:, input: { inline: ["0"].pack("m0") } }]).dig("results", 0, "id")
   end
 
   # The shutdown period is longer than the test waits, so only the signal itself can interrupt the job.
@@ -226,6 +236,40 @@ class WorkerTest < FanfoldTest
       worker.stop
       thread.join
       assert_equal "FAILURE", client.call("GetJob", id:).dig("job", "state")
+    end
+  end
+
+  def test_a_result_fails_if_its_chunks_cannot_pass_before_a_hard_timeout
+    use_own_namespace
+    reject = ->(body) { body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"')) }
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { "x" * 600_000 } }, via:) do
+        id = submit_with(hard_timeout_ms: 2500)
+        assert_match "HTTP 413", assert_raises(Fanfold::Error) { client.result(id) }.message
+      end
+    end
+  end
+
+  def test_chunks_outlast_a_heartbeat_timeout
+    use_own_namespace
+    blocked_until = Fanfold.now + 5
+    reject = lambda do |body|
+      body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"') && Fanfold.now < blocked_until)
+    end
+    behind_proxy(reject) do |via|
+      with_worker({ "t" => ->(*) { "x" * 600_000 } }, via:) do
+        id = submit_with(heartbeat_ms: 1500)
+        assert_equal 600_000, client.result(id).size
+      end
+    end
+  end
+
+  def test_a_result_whose_report_gets_no_response_passes_in_chunks_before_its_timeout
+    use_own_namespace
+    behind_proxy(->(body) { :close if body.size > 500_000 }) do |via|
+      with_worker({ "t" => ->(*) { "x" * 1_200_000 } }, via:) do
+        assert_equal 1_200_000, client.result(client.submit("t", nil, attempts: 1, timeout: 1)).size
+      end
     end
   end
 

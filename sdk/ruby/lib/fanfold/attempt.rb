@@ -6,7 +6,7 @@ module Fanfold
     MAX_COUNT = 1 << 53
     private_constant :MAX_COUNT
 
-    attr_reader :session, :deadline, :latest_progress # :nodoc:
+    attr_reader :session, :received, :deadline, :latest_progress # :nodoc:
 
     def initialize(task, session, draining = nil)
       @task = task
@@ -31,7 +31,7 @@ module Fanfold
     def draining? = stopped ? stopped == :shutdown : @draining&.call == true
 
     # How long it has been waiting for a thread.
-    def waiting_for = @received&.then { |time| Fanfold.now - time } || 0
+    def waiting_for = @started ? 0 : Fanfold.now - @received
 
     # The idempotency key, which is the same in every attempt.
     def key = @task["key"]
@@ -56,10 +56,15 @@ module Fanfold
       nil
     end
 
+    # Has the latest progress sent again, which restarts a heartbeat timeout.
+    def repeat_progress # :nodoc:
+      @latest_progress = (@latest_progress || { lease: }).dup
+    end
+
     # Calls the handler, and returns the JSON of the report.
     def run(handlers)
       Thread.current.thread_variable_set(:fanfold_attempt, self)
-      @received = nil
+      @started = true
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
       warn_of_rescued_stop if @raised && @raised != :timeout

@@ -18,6 +18,10 @@ module Fanfold
     REFUSED_SECONDS = 60
     OVERTIME_SECONDS = 7 # the cluster repeats a task that is not reported 10 s after its timeout
     AFTER_DRAIN_SECONDS = 0.5 # the worker waits 2 s for its last reports, which must include the failures
+    FAILURE_SECONDS = 1.5 # kept for the failure before a hard timeout, but at most half of the time left
+    CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster
+    GRAPH_TRIES = 3
+    GRAPH_PAUSE = 1
 
     def initialize(namespace, reporter, drain_end)
       @namespace = namespace
@@ -34,27 +38,61 @@ module Fanfold
     # Returns whether a node has answered the report. The chunks have a thread of their own, so that no
     # request, lock or pause outlasts the deadline.
     def deliver(attempt, report)
+      return false if revoked?(attempt)
+
+      hard_deadline = Float::INFINITY
+      reader = Thread.new { hard_deadline = read_hard_deadline(attempt) }
       sender = Thread.new do
         Thread.current.report_on_exception = false # join raises it
         @turn.synchronize { !refused? && send_all(attempt, ChunkedReport.new(attempt, report, @namespace)) }
       end
-      ended = sender.join(CHECK_SECONDS) until ended || over?(attempt)
-      warn_of_revocation(attempt) if !ended && attempt.stopped == :canceled
+      ended = nil
+      until ended || over?(attempt, hard_deadline)
+        attempt.repeat_progress # the handler has ended, so it does not hang
+        ended = sender.join(CHECK_SECONDS)
+      end
+      warn_of_revocation(attempt) if !ended && revoked?(attempt)
       ended&.value
     ensure
       sender&.kill
+      reader&.kill
     end
 
     private
 
-    def deadline(attempt) = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call + AFTER_DRAIN_SECONDS].min
+    def over?(attempt, hard_deadline)
+      deadline = [attempt.deadline + OVERTIME_SECONDS, @drain_end.call + AFTER_DRAIN_SECONDS, hard_deadline].min
+      revoked?(attempt) || Fanfold.now > deadline
+    end
 
-    def over?(attempt) = attempt.stopped == :canceled || Fanfold.now > deadline(attempt)
+    # The cluster also tells a worker to stop an attempt at its timeout, but then still accepts a result.
+    def revoked?(attempt) = attempt.stopped == :canceled && Fanfold.now < attempt.deadline - CLOCK_LAG
 
-    # A worker is not told of a hard timeout in advance, so it cannot fail the job before that.
+    # Returns when the chunks must end because of a hard timeout, which only the job's graph tells.
+    def read_hard_deadline(attempt)
+      graph = read_graph(attempt.job)
+      timeout_ms = graph.dig("steps", ChunkedReport.step_of(attempt), "options", "hard_timeout_ms") if graph.is_a?(Hash)
+      return Float::INFINITY unless timeout_ms
+
+      timeout = attempt.received + timeout_ms.fdiv(1000)
+      timeout - ((timeout - Fanfold.now) / 2).clamp(0, FAILURE_SECONDS)
+    end
+
+    # Returns nil if the graph cannot be read.
+    def read_graph(job)
+      GRAPH_TRIES.times do
+        return @reporter.request(*ValueStream.request(id: job, namespace: @namespace, graph: true))
+      rescue Error => e
+        break unless e.transient?
+
+        sleep GRAPH_PAUSE
+      end
+      nil
+    end
+
     def warn_of_revocation(attempt)
-      Fanfold.log("job #{attempt.job} was canceled or timed out during the upload of its result, and may run " \
-                  "again: a hard timeout must leave time for the upload")
+      Fanfold.log("job #{attempt.job} was canceled or has timed out during the upload of its result; " \
+                  "after a timeout, it may run again")
     end
 
     def send_all(attempt, chunked)

@@ -19,6 +19,7 @@ module Fanfold
 
     def self.prefix_of(attempt) = %({"lease":"#{attempt.lease}","result":)
     def self.lease_of(attempt) = attempt.lease.tr("-_", "+/").unpack1("m")
+    def self.step_of(attempt) = lease_of(attempt).unpack1("N", offset: 16)
 
     def initialize(attempt, report, namespace)
       @session = attempt.session

@@ -96,7 +96,8 @@ module Fanfold
       raise error_of(response) unless %w[200 202].include?(response.code)
       raise EOFError, "the response is incomplete" if response.body.bytesize < response.content_length.to_i
 
-      decoded = JSON.parse(response.body, max_nesting: false)
+      json = response.content_type == ValueStream::CONTENT_TYPE ? ValueStream.value_of(response.body) : response.body
+      decoded = JSON.parse(json, max_nesting: false)
       @answered = Fanfold.now
       kept = @lock.synchronize { @idle.push(http) if node.equal?(@nodes.first) }
       [response.code.to_i, decoded]

@@ -127,13 +127,16 @@ module Fanfold
       reports = entries.map(&:report)
       return false if in_the_way?(reports)
 
-      while (error = post(session, reports, retry_for: QUIET_SECONDS))
+      # If a proxy ignores a large request, chunks need the time.
+      retry_for = reports.sum(&:bytesize) > USUAL_BODY_LIMIT ? BUSY_SECONDS : QUIET_SECONDS
+      while (error = post(session, reports, retry_for:))
         entries.first.too_large = error if error.status == 413 && entries.one?
         return false if error.status == 413
         # The outage may have ended just before the empty request.
         return !post(session, reports) if !BUSY_STATUSES.include?(error.status) && probe(session)
 
-        warn_of(entries.first.attempt, error)
+        warn_of(entries.first.attempt, error) if retry_for == QUIET_SECONDS
+        retry_for = QUIET_SECONDS
         sleep 0.5
       end
       true
