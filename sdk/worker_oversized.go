@@ -59,9 +59,25 @@ func (s *session) warnOversized(task *apiv1.Task) {
 	if !s.worker.client.transferWarnings.isDue() {
 		return
 	}
+	s.log.Warn("a result cannot be delivered; still retrying", "job", jobOfTask(task), "error", wire.ErrBodyTooLarge)
+}
+
+// warnOfUnrecorded names the steps of a dropped write, whose effects the cluster will not know of.
+func (s *session) warnOfUnrecorded(w *apiv1.JournalWrite) {
+	for _, r := range w.Records {
+		if r.Kind != "step" {
+			continue
+		}
+		s.log.Warn("a step has run, but its attempt has ended before the step was recorded: if the job continues, "+
+			"the step runs again; otherwise its effect stays, unless durable.CompensateWithKey came before the step",
+			"job", jobOfTask(w.Task), "step", r.Name, "error", wire.ErrBodyTooLarge)
+	}
+}
+
+func jobOfTask(task *apiv1.Task) string {
 	var job ulid.ULID
 	copy(job[:], task.GetJob())
-	s.log.Warn("a result cannot be delivered; still retrying", "job", job.String(), "error", wire.ErrBodyTooLarge)
+	return job.String()
 }
 
 // retryOversized queues the smallest of what was set aside. Precondition: mu is held.
@@ -100,6 +116,7 @@ func (s *session) dropOversized(f fence) {
 	case o.report != nil:
 		s.post(f, lostLease(o.report.Fence, o.report.Task))
 	case o.write != nil:
+		s.warnOfUnrecorded(o.write)
 		s.acknowledgeWrite(&apiv1.Ack{
 			Fence: o.write.Fence, JournalWrite: o.write.Sequence, Code: "STALE", Message: "the attempt has ended",
 		})

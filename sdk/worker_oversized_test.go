@@ -95,6 +95,7 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 		report(2, &apiv1.Report{Items: [][]byte{make([]byte, 600), make([]byte, 600)}})
 		write(3, 2000)
 		canceled := write(4, 2500)
+		canceled.msg.Records = []*apiv1.JournalRecord{{Kind: "step", Name: "charge"}, {Kind: "call", Name: "ship"}}
 		beat(t, link)
 		if !slices.Equal(proxy.passed, []uint64{2, 2}) {
 			t.Errorf("%v have passed, want the two items", proxy.passed)
@@ -108,9 +109,14 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 			}
 		}
 
+		var logged strings.Builder
+		s.log = slog.New(slog.NewTextHandler(&logged, nil))
 		s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: canceled.msg.Fence, Cause: "JOB_CANCELED"}}})
 		if canceled.ack.GetCode() != "STALE" {
 			t.Errorf("the write of a canceled job has the answer %v", canceled.ack)
+		}
+		if text := logged.String(); !strings.Contains(text, "step=charge") || strings.Contains(text, "ship") {
+			t.Errorf("the worker has logged %q, want a warning of the step alone", text)
 		}
 		proxy.limit = 1 << 20
 		beat(t, link)
