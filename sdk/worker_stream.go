@@ -403,7 +403,7 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	}
 	size := m.SizeVT()
 	hasItems := len(m.Reports) == 1 && m.Reports[0].Items != nil
-	divisible := len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1 || hasItems
+	divisible := countParts(m) > 1 || hasItems
 	s := p.session
 	client := s.worker.client
 	if divisible && (size > p.sendMax || client.router.IsTooSlowFor(size)) {
@@ -440,9 +440,12 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	return p.Send(m)
 }
 
+// countParts counts what can make a message large.
+func countParts(m *apiv1.WorkRequest) int { return len(m.Logs) + len(m.Reports) + len(m.JournalWrites) }
+
 // sendInParts sends a message as two, or queues the items of its only report singly. It changes m.
 func (p *polledWork) sendInParts(m *apiv1.WorkRequest) error {
-	if len(m.Logs)+len(m.Reports)+len(m.JournalWrites) == 1 {
+	if countParts(m) == 1 {
 		p.session.setAside(m)
 		return p.Send(m)
 	}
