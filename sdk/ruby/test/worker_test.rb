@@ -268,7 +268,8 @@ class WorkerTest < FanfoldTest
     use_own_namespace
     behind_proxy(->(body) { :close if body.size > 500_000 }) do |via|
       with_worker({ "t" => ->(*) { "x" * 1_200_000 } }, via:) do
-        assert_equal 1_200_000, client.result(client.submit("t", nil, attempts: 1, timeout: 1)).size
+        ids = client.submit_all(Array.new(5) { ["t", nil, { attempts: 1, timeout: 1 }] })
+        ids.each { |id| assert_equal 1_200_000, client.result(id).size }
       end
     end
   end

@@ -145,7 +145,13 @@ module Fanfold
     # Whether later reports would have to wait long for these.
     def in_the_way?(reports)
       bytes = reports.sum(&:bytesize)
+      return true if bytes > USUAL_BODY_LIMIT && any_large_apart? # these would most likely fail like it
+
       (@large_request.locked? && bytes > BATCH_BYTES) || @connection.uplink.slow?(bytes)
+    end
+
+    def any_large_apart?
+      @lock.synchronize { @unanswered.each_value.any? { |one| one.thread && one.report.bytesize > USUAL_BODY_LIMIT } }
     end
 
     # Returns the thread. Its error is raised by run.
