@@ -1084,7 +1084,8 @@ internal sealed class Worker(
     private sealed record Failure(string Lease, Dictionary<string, object?> Error);
     private sealed record Running(Assignment Task, JobContext Context, long Deadline, string Session)
     {
-        internal long Received { get; } = Now;
+        // The earliest time at which its lease, and so its hard timeout, may have begun.
+        internal long LeasedAfter { get; init; }
         // The cluster also tells a worker to stop an attempt at its timeout, but then still accepts a result.
         internal bool IsRevoked => Context.Stopped == StopReason.Canceled && Now < Deadline - ClockLagMs;
         internal int Retries { get; set; } // of its report
@@ -1113,7 +1114,7 @@ internal sealed class Worker(
     private const int AfterDrainMs = 500; // likewise; the rest of LeaveTimeout is for the failures
     private const int FailureMs = 1500; // likewise before a hard timeout, but at most half of the time left
     private const int ClockLagMs = 1000; // a timeout begins a little earlier for the cluster
-    private const int GraphTries = 3, GraphPauseMs = 1000;
+    private const int GraphPauseMs = 1000;
     private const int ChunkConfirmations = 6; // it leaves time to find that the link is slow
     private const int MaxNamedJobs = 20;
     private const int LogIntervalMs = 30_000; // of a failure that lasts
@@ -1136,6 +1137,7 @@ internal sealed class Worker(
     private long leaseUntil, nextReportWarning, unreliableUntil, stoppingSince = long.MaxValue;
     private (string Code, long Time)? loggedFailure;
     private long? outageSince;
+    private long leasedAfter = Now; // for the tasks of the next poll
 
     private static long Now => Environment.TickCount64;
     private long StoppingFor => Now - Volatile.Read(ref stoppingSince);
@@ -1261,13 +1263,16 @@ internal sealed class Worker(
         var reason = opened ? StopReason.Lost : StopReason.Canceled;
         foreach (var lease in polled.Cancel) held.GetValueOrDefault(lease)?.Context.Stop(reason);
         foreach (var task in polled.Tasks) Start(polled.Session, task);
+        // While inputs are being downloaded, the cluster may already lease the next tasks.
+        leasedAfter = polled.Tasks.Length == 0 ? Now : sent;
         if (StoppingFor >= 0 && (opened || polled.Tasks.Length > 0)) nodes.Send(HeartbeatPath, Heartbeat("drain"));
     }
 
     private void Start(string of, Assignment task)
     {
         var context = new JobContext(task.Job, task.Key, task.Attempt, task.Headers ?? []);
-        var running = new Running(task, context, task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue, of);
+        var deadline = task.TimeoutMs > 0 ? Now + task.TimeoutMs : long.MaxValue;
+        var running = new Running(task, context, deadline, of) { LeasedAfter = leasedAfter };
         held[task.Lease] = running;
         _ = ReportAsync(running);
         _ = OnOwnThread(() => _ = RunAsync(running));
@@ -1439,32 +1444,30 @@ internal sealed class Worker(
     // Cancels the chunks before a hard timeout, which only the job's graph tells.
     private async Task WatchHardTimeoutAsync(Running of, int step, CancellationTokenSource chunks)
     {
-        var graph = await ReadGraphAsync(of.Task.Job, chunks.Token);
+        var graph = await ReadGraphAsync(of, chunks.Token);
         if (Connection.Member(graph, "steps") is not { } steps) return;
         if (Connection.Member(steps[step], "options") is not { } ofStep) return;
         if (Connection.Member(ofStep, "hard_timeout_ms") is not { } timeout) return;
-        var left = Math.Clamp(of.Received + timeout.GetInt64() - Now, 0, int.MaxValue);
+        var left = Math.Clamp(of.LeasedAfter + timeout.GetInt64() - Now, 0, int.MaxValue);
         await Task.Delay((int)(left - Math.Min(left / 2, FailureMs)), chunks.Token);
         await chunks.CancelAsync();
     }
 
-    // The result is undefined if the graph cannot be read.
-    private async Task<JsonElement> ReadGraphAsync(string id, CancellationToken cancel)
+    private async Task<JsonElement> ReadGraphAsync(Running of, CancellationToken cancel)
     {
-        var request = ValueStream.Request(new { id, options.Namespace, graph = true });
-        for (var i = 0; i < GraphTries; i++)
+        var request = ValueStream.Request(new { id = of.Task.Job, options.Namespace, graph = true });
+        while (true)
         {
             try
             {
                 return await nodes.SendBodyAsync(ValueStream.Path, request, TimeSpan.Zero, cancel);
             }
-            catch (FanfoldException e)
+            catch (FanfoldException) // the chunks may outlast an outage
             {
-                if (!e.Transient) break;
                 await Task.Delay(GraphPauseMs, cancel);
+                await pace.WaitAsync(of.Retries++, cancel);
             }
         }
-        return default;
     }
 
     // An error is final if it comes several times both before and after an empty report has passed.

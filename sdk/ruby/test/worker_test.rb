@@ -241,10 +241,15 @@ class WorkerTest < FanfoldTest
 
   def test_a_result_fails_if_its_chunks_cannot_pass_before_a_hard_timeout
     use_own_namespace
-    reject = ->(body) { body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"')) }
+    outage = [502, 502]
+    reject = lambda do |body|
+      next outage.shift if body.include?('"graph":true')
+
+      body.size > 500_000 ? 413 : ([429, "OVERLOADED"] if body.include?('"blob"'))
+    end
     behind_proxy(reject) do |via|
       with_worker({ "t" => ->(*) { "x" * 600_000 } }, via:) do
-        id = submit_with(hard_timeout_ms: 2500)
+        id = submit_with(hard_timeout_ms: 4000)
         assert_match "HTTP 413", assert_raises(Fanfold::Error) { client.result(id) }.message
       end
     end

@@ -6,7 +6,9 @@ module Fanfold
     MAX_COUNT = 1 << 53
     private_constant :MAX_COUNT
 
-    attr_reader :session, :received, :deadline, :latest_progress # :nodoc:
+    attr_reader :session, :deadline, :latest_progress # :nodoc:
+    # The earliest time at which its lease, and so its hard timeout, may have begun.
+    attr_accessor :leased_after # :nodoc:
 
     def initialize(task, session, draining = nil)
       @task = task
@@ -31,7 +33,7 @@ module Fanfold
     def draining? = stopped ? stopped == :shutdown : @draining&.call == true
 
     # How long it has been waiting for a thread.
-    def waiting_for = @started ? 0 : Fanfold.now - @received
+    def waiting_for = @received&.then { |time| Fanfold.now - time } || 0
 
     # The idempotency key, which is the same in every attempt.
     def key = @task["key"]
@@ -64,7 +66,7 @@ module Fanfold
     # Calls the handler, and returns the JSON of the report.
     def run(handlers)
       Thread.current.thread_variable_set(:fanfold_attempt, self)
-      @started = true
+      @received = nil
       check!
       result = handlers.fetch(@task["task"]).call(@task["input"], self)
       warn_of_rescued_stop if @raised && @raised != :timeout

@@ -19,15 +19,15 @@ module Fanfold
     OVERTIME_SECONDS = 7 # the cluster repeats a task that is not reported 10 s after its timeout
     AFTER_DRAIN_SECONDS = 0.5 # the worker waits 2 s for its last reports, which must include the failures
     FAILURE_SECONDS = 1.5 # kept for the failure before a hard timeout, but at most half of the time left
-    CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster
-    GRAPH_TRIES = 3
     GRAPH_PAUSE = 1
+    CLOCK_LAG = 1 # a timeout begins a little earlier for the cluster
 
     def initialize(namespace, reporter, drain_end)
       @namespace = namespace
       @reporter = reporter
       @drain_end = drain_end
       @turn = Mutex.new
+      @graph_turn = Mutex.new
       @refused_until = 0
     end
 
@@ -74,19 +74,25 @@ module Fanfold
       timeout_ms = graph.dig("steps", ChunkedReport.step_of(attempt), "options", "hard_timeout_ms") if graph.is_a?(Hash)
       return Float::INFINITY unless timeout_ms
 
-      timeout = attempt.received + timeout_ms.fdiv(1000)
+      timeout = attempt.leased_after + timeout_ms.fdiv(1000)
       timeout - ((timeout - Fanfold.now) / 2).clamp(0, FAILURE_SECONDS)
     end
 
-    # Returns nil if the graph cannot be read.
+    # Tries until its thread is killed. In an outage, only one result at a time repeats the request.
     def read_graph(job)
-      GRAPH_TRIES.times do
-        return @reporter.request(*ValueStream.request(id: job, namespace: @namespace, graph: true))
-      rescue Error => e
-        break unless e.transient?
+      graph = request_graph(job)
+      return graph if graph
 
-        sleep GRAPH_PAUSE
+      @graph_turn.synchronize do
+        sleep GRAPH_PAUSE until (graph = request_graph(job))
+        graph
       end
+    end
+
+    # Returns nil after an error.
+    def request_graph(job)
+      @reporter.request(*ValueStream.request(id: job, namespace: @namespace, graph: true))
+    rescue Error
       nil
     end
 

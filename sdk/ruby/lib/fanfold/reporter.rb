@@ -44,7 +44,7 @@ module Fanfold
       @large_requests = Queue.new # one item for each that runs or waits
       @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
       @turn = Mutex.new
-      @asks = true
+      @last_answer = nil # to a request above the usual body limit: :too_large or :other
       @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
@@ -273,8 +273,10 @@ module Fanfold
     end
 
     # Large requests take turns, because the timeout of each assumes that it has the link to itself.
+    # One that will most likely be rejected before its upload does not wait for that.
     def limited(bytes, &)
-      large = bytes > BATCH_BYTES
+      only_asks = bytes > USUAL_BODY_LIMIT && @last_answer == :too_large
+      large = bytes > BATCH_BYTES && !only_asks
       entered = (large ? @large_requests : @requests).push(nil)
       large ? @large_request.synchronize(&) : yield
     ensure
@@ -286,12 +288,14 @@ module Fanfold
     def asking(bytes)
       return yield({}) if bytes <= USUAL_BODY_LIMIT
 
-      headers = @asks ? { "Expect" => "100-continue" } : {}
-      @asks = false
-      yield headers
-    rescue Error => e
-      @asks = true if e.status == 413
-      raise
+      begin
+        response = yield(@last_answer == :other ? {} : { "Expect" => "100-continue" })
+        @last_answer = :other
+        response
+      rescue Error => e
+        @last_answer = e.status == 413 ? :too_large : :other
+        raise
+      end
     end
 
     # Makes one try, and returns whether the cluster has accepted all the reports.

@@ -90,6 +90,8 @@ module Fanfold
       raise @failure if @failure
 
       previous = @session.id
+      sent = Fanfold.now
+      @leased_after ||= sent
       response = @session.poll(held.map(&:lease), @stopping_since ? @session.pace(stopping_for) : @session.interval)
       return unless response
 
@@ -97,8 +99,14 @@ module Fanfold
       draining = -> { @quiet }
       @lock.synchronize do
         response["cancel"].each { |lease| @held[lease]&.stop(reason) }
-        response["tasks"].each { |task| @waiting << (@held[task["lease"]] = Attempt.new(task, @session.id, draining)) }
+        response["tasks"].each do |task|
+          attempt = @held[task["lease"]] = Attempt.new(task, @session.id, draining)
+          attempt.leased_after = @leased_after
+          @waiting << attempt
+        end
       end
+      # While inputs are being downloaded, the cluster may already lease the next tasks.
+      @leased_after = response["tasks"].empty? ? Fanfold.now : sent
     end
 
     def watch
