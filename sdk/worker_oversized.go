@@ -74,6 +74,17 @@ func (s *session) warnOfUnrecorded(w *apiv1.JournalWrite) {
 	}
 }
 
+// warnOfOversizedWrites is for a drain that ends before they could be sent.
+func (s *session) warnOfOversizedWrites() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.oversized {
+		if o.write != nil {
+			s.warnOfUnrecorded(o.write)
+		}
+	}
+}
+
 func jobOfTask(task *apiv1.Task) string {
 	var job ulid.ULID
 	copy(job[:], task.GetJob())

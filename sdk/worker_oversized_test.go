@@ -111,6 +111,11 @@ func TestPolledWork_SetsAsideWhatAProxyRejects(t *testing.T) {
 
 		var logged strings.Builder
 		s.log = slog.New(slog.NewTextHandler(&logged, nil))
+		s.warnOfOversizedWrites()
+		if !strings.Contains(logged.String(), "step=charge") {
+			t.Errorf("the end of a drain has logged %q, want a warning of the step", &logged)
+		}
+		logged.Reset()
 		s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: canceled.msg.Fence, Cause: "JOB_CANCELED"}}})
 		if canceled.ack.GetCode() != "STALE" {
 			t.Errorf("the write of a canceled job has the answer %v", canceled.ack)

@@ -62,6 +62,7 @@ func (d *shutdown) drain() error {
 		d.cancelRepeatable()
 	}
 	if !overBy(limit) {
+		d.warnOfOversizedWrites()
 		if n := d.releaseAll(); n > 0 {
 			d.log.Warn("releasing unfinished tasks", "tasks", n)
 		}
