@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -244,6 +245,10 @@ func (f *functionAttempt) Publish(view string, doc []byte, onlyIfUnset bool) {
 
 var errNoJournals = errors.New("the cluster's leader does not support durable functions: upgrade the cluster")
 
+// repairedMessage marks the refusal with which the cluster ends a lease at a repaired entry, which
+// it has recorded. The refusal has no code of its own.
+const repairedMessage = "was repaired at this entry"
+
 // Write does not give up when the attempt's context ends: a step that has run should be recorded,
 // and only the cluster can tell whether it still may be.
 func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
@@ -269,7 +274,7 @@ func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 		return ack.Paused || pending.yield, nil
 	case ack.Code == "STALE" || ack.Code == "CANCELED":
 		f.stale.Store(true)
-		f.suspended.Store(ack.Paused)
+		f.suspended.Store(ack.Paused || strings.Contains(ack.Message, repairedMessage))
 		return false, &APIError{Code: ack.Code, Message: ack.Message, kind: kinds[ack.Code]}
 	case ack.Code == "INVALID" || ack.Code == "TOO_LARGE":
 		return false, fmt.Errorf("%w: %s", replay.ErrRejected, ack.Message)

@@ -1,9 +1,11 @@
 package durable_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -87,6 +89,28 @@ func TestRepair_KeepsAHandledFailureUnlessItIsNamed(t *testing.T) {
 		w.must(w.repair(job.ID(), nil, "pay#2"))
 		wantResult(w, job, 0)
 		w.wantEffects("visa post ann eve bob")
+	})
+}
+
+// The cluster ends the lease at the repaired entry. That is no expiry, and discards no result.
+func TestRepair_LogsNoExpiredLease(t *testing.T) {
+	inWorld(t, func(w *world) {
+		order := durable.Define("order", func(ctx context.Context, account string) (int, error) {
+			w.step(ctx, "reserve")
+			err := w.payOut(ctx, "pay", account)
+			w.step(ctx, "notify")
+			return 0, err
+		})
+		var logged bytes.Buffer
+		worker := w.StartWorker(sdk.WorkerConfig{Logger: slog.New(slog.NewTextHandler(&logged, nil))}, order)
+		job := submit(w, order, "closed")
+		wantFailure(w, job, "step pay")
+		w.must(w.repair(job.ID(), "visa", "pay"))
+		wantResult(w, job, 0)
+		w.must(worker.Stop())
+		if strings.Contains(logged.String(), "report rejected") {
+			t.Errorf("the worker has logged:\n%s", &logged)
+		}
 	})
 }
 
