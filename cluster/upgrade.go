@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/engine"
@@ -33,6 +34,8 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 			old = append(old, string(s.ID))
 		}
 	}
+	slices.Sort(old)
+	slices.Sort(unreachable)
 	if len(old) > 0 {
 		return 0, refusal(fsm.CodeConflict, byNumber(old,
 			"%s runs an older version: upgrade it, then finish the upgrade",

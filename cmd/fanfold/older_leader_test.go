@@ -60,6 +60,7 @@ func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {
 	}{
 		{command: finish, leader: 7, follower: 8, code: 6, output: "the leader runs an older version"},
 		{command: finish, leader: 7, follower: 7, output: "the cluster is at version 7"},
+		{command: finish, leader: 7, follower: 7, output: "no node runs this release"},
 		{command: resend, leader: 7, follower: 7, code: 6, output: "needs cluster version 8"},
 		{command: resend, leader: 8, follower: 8, output: "is RUNNING", retried: true},
 		{command: "cluster status", leader: 7, follower: 8, output: "an older binary runs on n1"},

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -35,6 +36,10 @@ func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 				&apiv1.FinishUpgradeRequest{})
 			if err == nil {
 				err = checkFinished(cmd.Context(), client, answer.GetVersion())
+			}
+			if err == nil && answer.GetVersion() < fsm.Version {
+				a.Note("warning: no node runs this release, which supports version %d: "+
+					"restart the nodes with it, then finish the upgrade", fsm.Version)
 			}
 			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
 		},
