@@ -1130,7 +1130,7 @@ internal sealed class Worker(
     private readonly RetryPace pace = new();
     private readonly BodyLimit bodyLimit = new();
     private readonly CancellationTokenSource drainEnding = new();
-    private readonly SemaphoreSlim chunkTurn = new(1);
+    private readonly SemaphoreSlim chunkTurn = new(1), graphTurn = new(1);
     private long chunksRefusedUntil;
     private readonly CancellationTokenSource ended = new();
     private volatile string? session;
@@ -1444,7 +1444,7 @@ internal sealed class Worker(
     // Cancels the chunks before a hard timeout, which only the job's graph tells.
     private async Task WatchHardTimeoutAsync(Running of, int step, CancellationTokenSource chunks)
     {
-        var graph = await ReadGraphAsync(of, chunks.Token);
+        var graph = await ReadGraphAsync(of.Task.Job, chunks.Token);
         if (Connection.Member(graph, "steps") is not { } steps) return;
         if (Connection.Member(steps[step], "options") is not { } ofStep) return;
         if (Connection.Member(ofStep, "hard_timeout_ms") is not { } timeout) return;
@@ -1453,20 +1453,35 @@ internal sealed class Worker(
         await chunks.CancelAsync();
     }
 
-    private async Task<JsonElement> ReadGraphAsync(Running of, CancellationToken cancel)
+    // Tries until it is canceled. In an outage, only one result at a time repeats the request.
+    private async Task<JsonElement> ReadGraphAsync(string job, CancellationToken cancel)
     {
-        var request = ValueStream.Request(new { id = of.Task.Job, options.Namespace, graph = true });
-        while (true)
+        if (await RequestGraphAsync(job, cancel) is { } first) return first;
+        await graphTurn.WaitAsync(cancel);
+        try
         {
-            try
+            while (true)
             {
-                return await nodes.SendBodyAsync(ValueStream.Path, request, TimeSpan.Zero, cancel);
-            }
-            catch (FanfoldException) // the chunks may outlast an outage
-            {
+                if (await RequestGraphAsync(job, cancel) is { } graph) return graph;
                 await Task.Delay(GraphPauseMs, cancel);
-                await pace.WaitAsync(of.Retries++, cancel);
             }
+        }
+        finally
+        {
+            graphTurn.Release();
+        }
+    }
+
+    private async Task<JsonElement?> RequestGraphAsync(string id, CancellationToken cancel)
+    {
+        var request = ValueStream.Request(new { id, options.Namespace, graph = true });
+        try
+        {
+            return await nodes.SendBodyAsync(ValueStream.Path, request, TimeSpan.Zero, cancel);
+        }
+        catch (FanfoldException)
+        {
+            return null;
         }
     }
 

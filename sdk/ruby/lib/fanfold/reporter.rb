@@ -41,6 +41,7 @@ module Fanfold
       @queue = Queue.new
       @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
       @large_request = Mutex.new
+      @next_large_request = Mutex.new
       @large_requests = Queue.new # one item for each that runs or waits
       @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
       @turn = Mutex.new
@@ -147,7 +148,7 @@ module Fanfold
       bytes = reports.sum(&:bytesize)
       return true if bytes > USUAL_BODY_LIMIT && any_large_apart? # these would most likely fail like it
 
-      (@large_request.locked? && bytes > BATCH_BYTES) || @connection.uplink.slow?(bytes)
+      (uploading? && bytes > BATCH_BYTES) || @connection.uplink.slow?(bytes)
     end
 
     def any_large_apart?
@@ -272,15 +273,25 @@ module Fanfold
       e unless e.code == "STALE"
     end
 
-    # Large requests take turns, because the timeout of each assumes that it has the link to itself.
-    # One that will most likely be rejected before its upload does not wait for that.
     def limited(bytes, &)
-      only_asks = bytes > USUAL_BODY_LIMIT && @last_answer == :too_large
-      large = bytes > BATCH_BYTES && !only_asks
+      large = bytes > BATCH_BYTES
       entered = (large ? @large_requests : @requests).push(nil)
-      large ? @large_request.synchronize(&) : yield
+      large ? in_turn(bytes, &) : yield
     ensure
       entered&.pop
+    end
+
+    # Large requests take turns, because the timeout of each assumes that it has the link to itself.
+    # If the next one will most likely be rejected before its upload, it does not wait for the current one.
+    def in_turn(bytes)
+      @next_large_request.synchronize do
+        return yield if bytes > USUAL_BODY_LIMIT && @last_answer == :too_large
+
+        @large_request.lock
+      end
+      yield
+    ensure
+      @large_request.unlock if @large_request.owned?
     end
 
     # Yields the headers with which a request asks whether it may be sent. Some proxies ignore or reject
