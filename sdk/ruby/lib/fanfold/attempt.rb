@@ -58,7 +58,8 @@ module Fanfold
       nil
     end
 
-    # Has the latest progress sent again, which restarts a heartbeat timeout.
+    # Has the latest progress sent again, which restarts a heartbeat timeout. The worker sends each
+    # object only once, so this makes a copy.
     def repeat_progress # :nodoc:
       @latest_progress = (@latest_progress || { lease: }).dup
     end
