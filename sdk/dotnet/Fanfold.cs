@@ -541,7 +541,7 @@ internal sealed class Connection : IDisposable
     // Opening a connection needs the thread pool, so no other request may take the one of Send.
     private readonly HttpClient reserved;
     private readonly string[] nodes;
-    private readonly Uplink uplink = new(() => Environment.TickCount64);
+    private readonly Uplink uplink;
     private volatile bool isExpectRefused; // by a proxy, which then gets large reports unasked
     private int current;
 
@@ -552,6 +552,7 @@ internal sealed class Connection : IDisposable
         var tls = options.Certificates is { } directory ? ReadCertificates(directory) : new();
         http = NewClient(tls, token);
         reserved = NewClient(tls, token);
+        uplink = new(() => Environment.TickCount64, SendProbeAsync);
         // A repeated first poll finds its session by it.
         reserved.DefaultRequestHeaders.Add("Idempotency-Key", Guid.NewGuid().ToString());
     }
@@ -682,6 +683,24 @@ internal sealed class Connection : IDisposable
         }
     }
 
+    // Returns whether an empty report with that padding is answered.
+    internal async Task<bool> SendProbeAsync(byte[] padding, TimeSpan timeout)
+    {
+        var url = nodes[Volatile.Read(ref current)] + "/v1/worker/report";
+        using var limit = new CancellationTokenSource(timeout);
+        using var body = new ByteArrayContent([.. padding, .. """{"reports":[]}"""u8]);
+        body.Headers.ContentType = new(JsonType);
+        try
+        {
+            using var response = await http.PostAsync(url, body, limit.Token);
+            return response.IsSuccessStatusCode;
+        }
+        catch (Exception e) when (e is HttpRequestException or OperationCanceledException or ObjectDisposedException)
+        {
+            return false;
+        }
+    }
+
     private static FanfoldException ErrorOf(int status, JsonElement info)
     {
         string Text(string name) => Member(info, name)?.ToString() ?? "";
@@ -768,9 +787,10 @@ internal sealed class RetryPace
 // try of a large request would time out. So once such requests have done nothing else for a while, they
 // get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
-// stall has lasted, and is abandoned if another one shows that the link is fast.
-internal sealed class Uplink(Func<long> clock)
+// Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
+// and its job could time out and run again. So only a probe can grant that time: a padded request that
+// changes nothing must get a late answer. A long try is abandoned if another one shows that the link is fast.
+internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>> sendProbe)
 {
     private const int LargeRequest = 32 << 10;
     private const int SlowAfterMs = 10_000; // outlasts a failover
@@ -779,19 +799,31 @@ internal sealed class Uplink(Func<long> clock)
     private const int QuickTryMs = 250; // ends the allowance
     private const int SlowTryMs = 2000; // renews it
     private const int AllowanceLastsMs = 60_000;
-    private const int Headroom = 4; // a renewed allowance is at most this many times what the try has needed
+    private const int Headroom = 4; // an allowance is this many times what a request has needed
+    private const int SlowProbeMs = 1000; // longer than the round trips to a distant node
+    private const int ProbeTimeoutMs = 60_000;
+    private const int ProbePauseMs = 10_000;
+    // The first size passes a full link soon, and the second is that of a chunk.
+    private static readonly int[] ProbeSizes = [LargeRequest, 256 << 10];
     private readonly Lock guard = new();
     private long timeouts; // in a row
     private long stalledSince; // when the first of them began
     private int stalledSize;
-    private int allowanceMs;
+    private int allowanceMs; // 0 unless a probe has granted it
     private long slowUntil = long.MinValue;
+    private long nextProbe = long.MinValue;
     private CancellationTokenSource longTries = new();
+
+    private bool IsStalled => timeouts >= SlowAfterTimeouts;
 
     // Returns the least timeout for a new try, and a token that can end the try sooner.
     internal (int AllowanceMs, CancellationToken Abandoned) Begin(int size)
     {
-        lock (guard) return size < LargeRequest || clock() > slowUntil ? default : (allowanceMs, longTries.Token);
+        lock (guard)
+        {
+            var applies = size >= LargeRequest && allowanceMs > 0 && clock() <= slowUntil;
+            return applies ? (allowanceMs, longTries.Token) : default;
+        }
     }
 
     // Records that a try has just ended.
@@ -812,24 +844,52 @@ internal sealed class Uplink(Func<long> clock)
         timeouts++;
         var age = clock() - stalledSince;
         var wasSlow = began < slowUntil;
-        if (!wasSlow && (timeouts < SlowAfterTimeouts || age < SlowAfterMs)) return;
-        allowanceMs = (int)Math.Clamp(age, wasSlow ? allowanceMs : 0, MaxAllowanceMs);
-        slowUntil = clock() + AllowanceLastsMs;
+        allowanceMs = wasSlow && allowanceMs > 0 ? (int)Math.Clamp(age, allowanceMs, MaxAllowanceMs) : 0;
+        if (wasSlow || (IsStalled && age >= SlowAfterMs)) slowUntil = clock() + AllowanceLastsMs;
+        if (IsStalled && allowanceMs == 0 && clock() >= nextProbe) _ = ProbeAsync();
+    }
+
+    private async Task ProbeAsync()
+    {
+        nextProbe = clock() + ProbeTimeoutMs;
+        foreach (var size in ProbeSizes)
+        {
+            var padding = Random.Shared.GetItems(" \t\r\n"u8, size); // a tunnel would compress spaces
+            var began = clock();
+            if (!await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs))) break;
+            var took = clock() - began;
+            if (took < SlowProbeMs) continue;
+            Grant(size, took);
+            break;
+        }
+        lock (guard) nextProbe = clock() + ProbePauseMs;
+    }
+
+    private void Grant(int probeSize, long took)
+    {
+        lock (guard)
+        {
+            // Meanwhile, the stall may have ended, or a node may have turned out to be its cause.
+            if (IsStalled) Allow(Project(probeSize, took), MaxAllowanceMs);
+        }
     }
 
     private void NoteAnswer(int size, long began)
     {
         var took = clock() - began;
-        var projected = took * Math.Max(stalledSize / size, 1); // what the stalled request would have taken
-        if (projected < (timeouts >= SlowAfterTimeouts ? SlowTryMs : QuickTryMs)) EndAllowance();
+        var projected = Project(size, took);
+        if (projected < (IsStalled ? SlowTryMs : QuickTryMs)) EndAllowance();
         else if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
-        else if (took > SlowTryMs && began < slowUntil) Renew(projected);
+        else if (took > SlowTryMs && began < slowUntil) Allow(projected, allowanceMs);
         timeouts = 0;
     }
 
-    private void Renew(long neededMs)
+    // Returns what the stalled request would have taken at the speed of another one.
+    private long Project(int size, long took) => took * Math.Max(stalledSize / size, 1);
+
+    private void Allow(long neededMs, int mostMs)
     {
-        allowanceMs = (int)Math.Min(allowanceMs, Math.Max(Headroom * neededMs, SlowAfterMs));
+        allowanceMs = (int)Math.Min(mostMs, Math.Max(Headroom * neededMs, SlowAfterMs));
         slowUntil = clock() + AllowanceLastsMs;
     }
 

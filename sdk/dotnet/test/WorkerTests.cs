@@ -195,14 +195,40 @@ internal static class WorkerTests
         Check.Equal(600_000, result?.Length);
     }
 
+    // Returns an uplink whose requests of that size have timed out for 10 s.
+    private static Uplink Stall(int size, int probeMs, bool isAnswered)
+    {
+        long now = 10_000;
+        var uplink = new Uplink(() => now, (_, _) =>
+        {
+            now += probeMs;
+            return Task.FromResult(isAnswered);
+        });
+        for (var i = 0; i < 8; i++) uplink.Note(size, began: 0, timedOut: true);
+        return uplink;
+    }
+
+    public static async Task ANodeAnswersTheProbeOfTheLink(App app)
+    {
+        using var nodes = new Connection(app.Options, token: null);
+        Check.Equal(true, await nodes.SendProbeAsync([.. " \t\r\n"u8], Timeout.InfiniteTimeSpan));
+    }
+
+    public static Task LostRequestsGetNoLongTry(App _)
+    {
+        const int Size = 300_000;
+        Check.Equal(0, Stall(Size, probeMs: 30_000, isAnswered: false).Begin(Size).AllowanceMs);
+        Check.Equal(0, Stall(Size, probeMs: 300, isAnswered: true).Begin(Size).AllowanceMs);
+        return Task.CompletedTask;
+    }
+
     public static Task AQuickAnswerInAStallAbandonsTheLongTries(App _)
     {
         const int Size = 300_000;
-        var uplink = new Uplink(() => 10_000);
-        for (var i = 0; i < 8; i++) uplink.Note(Size, began: 0, timedOut: true);
+        var uplink = Stall(Size, probeMs: 3000, isAnswered: true);
         var abandoned = uplink.Begin(Size).Abandoned;
         Check.Equal(false, abandoned.IsCancellationRequested);
-        uplink.Note(Size, began: 9000, timedOut: false);
+        uplink.Note(Size, began: 12_000, timedOut: false);
         Check.Equal(true, abandoned.IsCancellationRequested);
         return Task.CompletedTask;
     }
@@ -211,7 +237,11 @@ internal static class WorkerTests
     {
         const int Size = 300_000;
         long now = 0;
-        var uplink = new Uplink(() => now);
+        var uplink = new Uplink(() => now, (_, _) =>
+        {
+            now += 3000;
+            return Task.FromResult(true);
+        });
         List<int> allowances = [];
         bool Try(int needsMs)
         {
@@ -226,7 +256,7 @@ internal static class WorkerTests
         {
             while (!Try(needsMs)) { }
         }
-        Check.Equal([.. new int[8], 40_000, 40_000, 40_000, 0], allowances);
+        Check.Equal([.. new int[8], 108_000, 108_000, 108_000, 0], allowances);
         return Task.CompletedTask;
     }
 

@@ -179,7 +179,7 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		abandoned := !stopWatching() && err != nil
 		cancel()
 		if ctx.Err() == nil {
-			r.uplink.note(size, began, timedOut)
+			r.noteTry(base, size, began, timedOut)
 		}
 		if (!timedOut && !abandoned) || ctx.Err() != nil {
 			return err

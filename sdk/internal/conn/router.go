@@ -35,6 +35,8 @@ type Config struct {
 	Secure bool
 	// Status asks a node for the cluster's status.
 	Status func(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error)
+	// SendProbe sends a padded request for that status, and discards the response.
+	SendProbe func(ctx context.Context, base string, request *apiv1.ClusterStatusRequest) error
 	// TestStream opens a bidirectional stream, leaves its request unfinished, and returns the error
 	// of receiving the first response.
 	TestStream func(ctx context.Context, base string) error

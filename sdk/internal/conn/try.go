@@ -51,7 +51,7 @@ func (r *Router) Try(
 		r.NoteTimeout(base)
 	}
 	if ctx.Err() == nil {
-		r.uplink.note(resultBytes, began, timedOut)
+		r.noteTry(base, resultBytes, began, timedOut)
 	}
 	switch {
 	case !errors.Is(err, context.Canceled) || try.Err() == nil || ctx.Err() != nil:

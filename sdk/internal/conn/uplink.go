@@ -10,8 +10,9 @@ import (
 // one that many uploads share, every try of a large request would time out. So once such requests
 // have done nothing else for a while, they get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
-// stall has lasted, and is abandoned if another one shows that the link is fast.
+// Such a stall can also mean that requests are being lost. A long try would then miss the route's
+// recovery, and its task could time out and run again. So only a probe can grant that time, and a
+// long try is abandoned if another one shows that the link is fast.
 const (
 	largeRequest = 32 << 10
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
@@ -23,7 +24,7 @@ const (
 	// A quick try ends the allowance, and a slow one renews it.
 	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
 	allowanceLasts    = time.Minute
-	headroom          = 4 // a renewed allowance is at most this many times what the try has needed
+	headroom          = 4 // an allowance is this many times what a request has needed
 )
 
 // uplink is what a worker has learned about the time that its large requests need.
@@ -32,20 +33,21 @@ type uplink struct {
 	timeouts     int       // in a row
 	stalledSince time.Time // when the first of them began
 	stalledSize  int
-	allowance    time.Duration
+	allowance    time.Duration // 0 unless a probe has granted it
 	slowUntil    time.Time
+	nextProbe    time.Time
 	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc
 }
 
-// IsUplinkSlow reports whether large results currently get more time.
+// IsUplinkSlow reports whether large requests currently stall or need more time.
 func (r *Router) IsUplinkSlow() bool {
 	r.uplink.mu.Lock()
 	defer r.uplink.mu.Unlock()
 	return time.Now().Before(r.uplink.slowUntil)
 }
 
-// IsTooSlowFor reports whether a message of that size currently gets more time.
+// IsTooSlowFor reports whether IsUplinkSlow concerns a message of that size.
 func (r *Router) IsTooSlowFor(size int) bool { return size >= largeRequest && r.IsUplinkSlow() }
 
 // begin returns the least timeout for a new try of about size bytes, and a context that ends if the
@@ -57,7 +59,7 @@ func (u *uplink) begin(size int) (time.Duration, context.Context) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case time.Now().Before(u.slowUntil):
+	case u.allowance > 0 && time.Now().Before(u.slowUntil):
 		return u.allowance, u.longTries
 	case u.timeouts >= slowAfterTimeouts: // short tries would only fill the link further
 		return TryTimeout, context.Background()
@@ -89,23 +91,21 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 		u.stalledSize = size
 	}
 	u.timeouts++
-	allowance := time.Since(u.stalledSince)
-	if began.Before(u.slowUntil) {
-		allowance = max(allowance, u.allowance)
-	} else if u.timeouts < slowAfterTimeouts || allowance < slowAfter {
-		return
+	age := time.Since(u.stalledSince)
+	wasSlow := began.Before(u.slowUntil)
+	if wasSlow && u.allowance > 0 {
+		u.allowance = min(max(u.allowance, age), maxAllowance)
+	} else {
+		u.allowance = 0
 	}
-	u.allowance = min(allowance, maxAllowance)
-	u.slowUntil = time.Now().Add(allowanceLasts)
-	if u.longTries == nil {
-		u.longTries, u.abandon = context.WithCancel(context.Background())
+	if wasSlow || (u.timeouts >= slowAfterTimeouts && age >= slowAfter) {
+		u.slowUntil = time.Now().Add(allowanceLasts)
 	}
 }
 
 func (u *uplink) noteAnswer(size int, began time.Time) {
 	took := time.Since(began)
-	// What the stalled request would have taken at this speed.
-	projected := took * time.Duration(max(u.stalledSize/size, 1))
+	projected := u.project(size, took)
 	switch stalled := u.timeouts >= slowAfterTimeouts; {
 	case projected < quickTry, stalled && projected < slowTry:
 		u.endAllowance()
@@ -116,6 +116,11 @@ func (u *uplink) noteAnswer(size int, began time.Time) {
 		u.slowUntil = time.Now().Add(allowanceLasts)
 	}
 	u.timeouts = 0
+}
+
+// project returns what the stalled request would have taken at the speed of another one.
+func (u *uplink) project(size int, took time.Duration) time.Duration {
+	return took * time.Duration(max(u.stalledSize/size, 1))
 }
 
 func (u *uplink) endAllowance() {

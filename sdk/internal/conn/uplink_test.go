@@ -6,20 +6,40 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
+
+func upload(ctx context.Context, needs time.Duration) error {
+	select {
+	case <-time.After(needs):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// probingRouter returns a router that gives the size of each probe to send.
+func probingRouter(t *testing.T, send func(ctx context.Context, size int) error) *Router {
+	sendProbe := func(ctx context.Context, _ string, request *apiv1.ClusterStatusRequest) error {
+		return send(ctx, len(request.ProtoReflect().GetUnknown()))
+	}
+	return NewRouter(t.Context(), Config{URLs: []string{"http://proxy"}, SendProbe: sendProbe})
+}
+
+// slowRouter returns a router whose link is too slow only for the larger probe.
+func slowRouter(t *testing.T) *Router {
+	const bytesPerSecond = 100 << 10
+	return probingRouter(t, func(ctx context.Context, size int) error {
+		return upload(ctx, time.Duration(size)*time.Second/bytesPerSecond)
+	})
+}
 
 // sendWork repeats a message whose upload needs that long, as a worker does with each new link. It
 // returns the time until the message has passed.
 func sendWork(t *testing.T, router *Router, size int, needs time.Duration) time.Duration {
 	t.Helper()
-	send := func(ctx context.Context) error {
-		select {
-		case <-time.After(needs):
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	send := func(ctx context.Context) error { return upload(ctx, needs) }
 	began := time.Now()
 	for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
 		if time.Since(began) > time.Hour {
@@ -31,7 +51,7 @@ func sendWork(t *testing.T, router *Router, size int, needs time.Duration) time.
 
 func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		router := &Router{paths: map[string]*path{}}
+		router := slowRouter(t)
 		const size, needs = 200 << 10, 14 * time.Second
 		sendWork(t, router, size, needs)
 		defer time.Sleep(time.Second) // the timers of the tries must end
@@ -54,7 +74,7 @@ func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 
 func TestSendWork_ALostMessageHoldsUpLaterReportsOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		router := &Router{paths: map[string]*path{}}
+		router := slowRouter(t)
 		recovery := time.Now().Add(70 * time.Second)
 		send := func(ctx context.Context) error {
 			if time.Now().Before(recovery) {
@@ -72,12 +92,13 @@ func TestSendWork_ALostMessageHoldsUpLaterReportsOnlyBriefly(t *testing.T) {
 
 func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var link uplink
+		router := slowRouter(t)
+		link := &router.uplink
 		const size = 256 << 10
 		try := func(size int, took time.Duration, timedOut bool) {
 			began := time.Now()
 			time.Sleep(took)
-			link.note(size, began, timedOut)
+			router.noteTry("http://proxy", size, began, timedOut)
 		}
 		for range 5 {
 			try(size, TryTimeout, true)
@@ -93,7 +114,7 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 		if got, _ := link.begin(size); got != 0 {
 			t.Errorf("while small requests time out too, the allowance is %v", got)
 		}
-		for range slowAfterTimeouts {
+		for range slowAfterTimeouts + 1 { // one more, during which the probe ends
 			try(size, TryTimeout, true)
 			try(size/4, time.Second, false)
 		}
@@ -107,40 +128,51 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 	})
 }
 
-// A proxy loses all large requests for a while. That looks like a slow link, but the results must
-// not wait out the time that a slow link would get.
-func TestUplink_LostRequestsDelayResultsAboutAsLongAsTheyAreLost(t *testing.T) {
-	const size, uploads = 256 << 10, 10
-	for _, outage := range []time.Duration{12 * time.Second, 25 * time.Second, 45 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			router := &Router{paths: map[string]*path{}, moved: make(chan struct{})}
-			defer time.Sleep(time.Second) // the timers of the tries must end
-			began := time.Now()
-			send := func(ctx context.Context) error {
-				if time.Since(began) < outage {
-					<-ctx.Done()
+// A proxy loses large requests for a while. That looks like a slow link, but a long try would miss
+// the recovery, and its task could time out.
+func TestUplink_LostRequestsGetNoLongTry(t *testing.T) {
+	const size, roundTrip = 200 << 10, 300 * time.Millisecond
+	for _, passing := range []int{1 << 10, 100 << 10} { // the largest size that is not lost
+		for outage := 12 * time.Second; outage < 3*time.Minute; outage += 17 * time.Second {
+			synctest.Test(t, func(t *testing.T) {
+				defer time.Sleep(probeTimeout) // the tries and the probe must end
+				recovery := time.Now().Add(outage)
+				send := func(ctx context.Context, size int) error {
+					if size > passing && time.Now().Before(recovery) {
+						return upload(ctx, time.Hour)
+					}
+					return upload(ctx, roundTrip)
 				}
-				time.Sleep(500 * time.Millisecond)
-				return ctx.Err()
-			}
-			var chunks, report sync.WaitGroup
-			for range uploads {
-				chunks.Go(func() {
-					for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send) != nil {
+				router := probingRouter(t, send)
+				sendResult := func(ctx context.Context) error { return send(ctx, size) }
+				var results sync.WaitGroup
+				results.Go(func() {
+					for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, sendResult) != nil {
 					}
 				})
-			}
-			report.Go(func() {
-				time.Sleep(outage - 100*time.Millisecond) // so its try ends last, unless it is abandoned
-				for router.SendWork(t.Context(), "http://proxy", size, send) != nil {
+				results.Go(func() {
+					for router.SendWork(t.Context(), "http://proxy", size, sendResult) != nil {
+					}
+				})
+				results.Wait()
+				if late := time.Since(recovery); late > TryTimeout+roundTrip {
+					t.Errorf("after an outage of %v, the results are %v late", outage, late)
 				}
 			})
-			chunks.Wait()
-			chunksTook := time.Since(began)
-			report.Wait()
-			if took := time.Since(began); chunksTook > 2*outage || took > chunksTook+2*time.Second {
-				t.Errorf("after an outage of %v, the chunks arrive at %v, the report at %v", outage, chunksTook, took)
-			}
-		})
+		}
 	}
+}
+
+func TestUplink_AQuickAnswerAbandonsTheLongTries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 200 << 10
+		router := slowRouter(t)
+		defer time.Sleep(time.Second) // the timers of the tries must end
+		sendWork(t, router, size, 14*time.Second)
+		_, worthwhile := router.uplink.begin(size)
+		sendWork(t, router, size, time.Millisecond)
+		if worthwhile.Err() == nil {
+			t.Error("a long try goes on although the link is fast")
+		}
+	})
 }

@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+import os
 import socket
+import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 _log = logging.getLogger("fanfold")
 
@@ -19,7 +21,12 @@ _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
 # A quick try ends the allowance, and a slow one renews it.
 _QUICK_TRY, _SLOW_TRY = 0.25, 2.0
 _ALLOWANCE_LASTS = 60.0
-_HEADROOM = 4  # a renewed allowance is at most this many times what the try has needed
+_HEADROOM = 4  # an allowance is this many times what a request has needed
+_SLOW_PROBE = 1.0  # longer than the round trips to a distant node
+_PROBE_TIMEOUT, _PROBE_PAUSE = 60.0, 10.0
+# The first size passes a full link soon, and the second is that of a chunk.
+_PROBE_SIZES = (_LARGE_REQUEST, 256 << 10)
+_WHITESPACE = b" \t\r\n" * 64  # one for each byte value
 
 
 class Uplink:
@@ -29,18 +36,23 @@ class Uplink:
     or one that many uploads share, every try of a large request would time out. So once such
     requests have done nothing else for a while, they get more time, for as long as they need it.
 
-    Such a stall can also mean that requests are being lost. So a try gets only as much time as the
-    stall has lasted, and is abandoned if another one shows that the link is fast.
+    Such a stall can also mean that requests are being lost. A long try would then miss the route's
+    recovery, and its task could time out and run again. So only a probe can grant that time: a
+    padded request that changes nothing must get a late answer. A long try is abandoned if another
+    one shows that the link is fast.
     """
 
-    def __init__(self, full_try: float) -> None:
+    def __init__(self, full_try: float, send_probe: Callable[[bytes, float], bool]) -> None:
+        """`send_probe` gets the padding and the timeout, and returns whether a node answered."""
+        self._send_probe = send_probe
         self._full_try = full_try  # the longest timeout without an allowance
         # There is no lock, which a fork could inherit while it is held. A race costs one try.
         self._timeouts = 0  # in a row
         self._stalled_since = 0.0  # when the first of them began
         self._stalled_size = 0
-        self._allowance = 0.0
+        self._allowance = 0.0  # unless a probe has granted it
         self._slow_until = -math.inf
+        self._probe_due = -math.inf
         self._warning_due = -math.inf
         self._long_tries: set[socket.socket] = set()
 
@@ -48,7 +60,7 @@ class Uplink:
         """The least timeout for a try of that many bytes."""
         if size < _LARGE_REQUEST:
             return 0.0
-        if self.is_slow():
+        if self._allowance and self.is_slow():
             return self._allowance
         # Short tries would only fill the link further.
         return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
@@ -101,18 +113,41 @@ class Uplink:
             self._stalled_since, self._stalled_size = began, size
         self._timeouts += 1
         now = time.monotonic()
-        allowance = now - self._stalled_since
-        if began < self._slow_until:
-            allowance = max(allowance, self._allowance)
-        elif self._timeouts < _SLOW_AFTER_TIMEOUTS or allowance < _SLOW_AFTER:
-            return
-        self._allowance = min(allowance, _MAX_ALLOWANCE)
-        self._slow_until = now + _ALLOWANCE_LASTS
+        age = now - self._stalled_since
+        was_slow = began < self._slow_until
+        if was_slow and self._allowance:
+            self._allowance = min(max(self._allowance, age), _MAX_ALLOWANCE)
+        else:
+            self._allowance = 0.0
+        stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
+        if was_slow or (stalled and age >= _SLOW_AFTER):
+            self._slow_until = now + _ALLOWANCE_LASTS
+        if stalled and not self._allowance and now >= self._probe_due:
+            self._probe_due = now + _PROBE_TIMEOUT
+            with contextlib.suppress(RuntimeError):  # no thread can start at the interpreter's exit
+                threading.Thread(target=self._probe, name="fanfold-probe", daemon=True).start()
+
+    def _probe(self) -> None:
+        for size in _PROBE_SIZES:
+            padding = os.urandom(size).translate(_WHITESPACE)  # a tunnel would compress spaces
+            began = time.monotonic()
+            if not self._send_probe(padding, _PROBE_TIMEOUT):
+                break
+            took = time.monotonic() - began
+            if took >= _SLOW_PROBE:
+                self._grant(self._project(size, took))
+                break
+        self._probe_due = time.monotonic() + _PROBE_PAUSE
+
+    def _grant(self, needed: float) -> None:
+        if self._timeouts < _SLOW_AFTER_TIMEOUTS:
+            return  # the stall is over, or a node was to blame
+        self._slow_until = time.monotonic() + _ALLOWANCE_LASTS
+        self._allowance = min(max(_HEADROOM * needed, _SLOW_AFTER), _MAX_ALLOWANCE)
 
     def _note_answer(self, size: int, began: float) -> None:
         now = time.monotonic()
-        # What the stalled request would have taken at this speed.
-        projected = (now - began) * max(self._stalled_size // size, 1)
+        projected = self._project(size, now - began)
         stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
         if projected < (_SLOW_TRY if stalled else _QUICK_TRY):
             self._slow_until = -math.inf
@@ -123,6 +158,10 @@ class Uplink:
             self._allowance = min(self._allowance, max(_HEADROOM * projected, _SLOW_AFTER))
             self._slow_until = now + _ALLOWANCE_LASTS
         self._timeouts = 0
+
+    def _project(self, size: int, took: float) -> float:
+        """What the stalled request would have taken at the speed of another one."""
+        return took * max(self._stalled_size // size, 1)
 
     def _abandon_long_tries(self) -> None:
         for sock in self._long_tries.copy():

@@ -233,7 +233,7 @@ class Nodes:
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
         self.body_limit = BodyLimit()
-        self.uplink = Uplink(TRY_TIMEOUT)
+        self.uplink = Uplink(TRY_TIMEOUT, self._send_probe)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         self.holders: set[object] = set()  # sessions that need connections even after close
@@ -283,6 +283,14 @@ class Nodes:
         except (Lost, Error, ValueError):
             return None
         return status
+
+    def _send_probe(self, padding: bytes, timeout: float) -> bool:
+        """Whether a node answers a request that changes nothing."""
+        try:
+            self.post(self.pick(), "ClusterStatus", padding + b'{"brief":true}', timeout)
+        except (Refused, Lost, Error):
+            return False
+        return True
 
     def survey(self, node: str, wait: float) -> tuple[str, bool]:
         """The node to open a stream to, starting from one, and whether it is behind a proxy."""

@@ -305,9 +305,15 @@ class WorkerTest < FanfoldTest
     end
   end
 
-  def test_large_requests_get_more_time_while_the_link_is_slow
-    uplink = Fanfold.const_get(:Uplink).new
+  # Returns the extra seconds of each try, for requests that need the given times.
+  def waits_of(needed, probe_seconds:, answered:)
     now = 0
+    uplink = Fanfold.const_get(:Uplink).new do
+      now += probe_seconds
+      raise Fanfold::Error.new("OUTCOME_UNKNOWN", "lost") unless answered
+    end
+    probe = nil
+    uplink.define_singleton_method(:start_probe) { probe = super() }
     waits = []
     try = lambda do |needs|
       uplink.measure(300_000) do |wait|
@@ -316,10 +322,26 @@ class WorkerTest < FanfoldTest
         raise Fanfold::Error.new("OUTCOME_UNKNOWN", "slow"), cause: Net::ReadTimeout.new if needs > 4 + wait
       end
     rescue Fanfold::Error
+      probe&.join
       retry if waits.size < 20
     end
-    Fanfold.stub(:now, -> { now }) { [40, 40, 0, 0].each(&try) }
-    assert_equal [*[0] * 8, 32, 68, 68, 68, 0], waits
+    Fanfold.stub(:now, -> { now }) { needed.each(&try) }
+    waits
+  end
+
+  def test_large_requests_get_more_time_while_the_link_is_slow
+    assert_equal [*[0] * 8, 108, 108, 108, 0], waits_of([40, 40, 0, 0], probe_seconds: 3, answered: true)
+  end
+
+  def test_a_node_answers_the_probe_of_the_link
+    uplink = Fanfold.const_get(:Connection).new(ENV.fetch("FANFOLD_ADDR"), nil, nil).uplink
+    now = 0
+    Fanfold.stub(:now, -> { now += 1 }) { assert uplink.send(:probe) }
+  end
+
+  def test_lost_requests_get_no_long_try
+    assert_equal [0], waits_of([Float::INFINITY], probe_seconds: 30, answered: false).uniq
+    assert_equal [0], waits_of([Float::INFINITY], probe_seconds: 0.3, answered: true).uniq
   end
 
   # A proxy may block a client that causes many errors, and the client's other jobs then run again.

@@ -8,6 +8,7 @@ import { PollChannel } from "../dist/worker/channel.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { Shared } from "../dist/worker/protocol.js";
 import { Session } from "../dist/worker/session.js";
+import { startNode } from "./cluster.mjs";
 
 /** Returns nodes that reject the requests that `fails` selects for `outage` seconds, of which each takes one. */
 function failingNodes(t, outage, fails) {
@@ -49,8 +50,9 @@ test("an upload gets more time while the link is slow", async (t) => {
   const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
   const timeouts = [];
   nodes.backOff = async () => {};
-  nodes.post = async (_node, _method, _request, timeout) => {
-    timeouts.push(timeout / 1000);
+  nodes.post = async (_node, method, _request, timeout) => {
+    if (method === "ClusterStatus") return void (ms += 3000); // the probe
+    timeouts.push(Math.round(timeout / 1000));
     ms += Math.min(timeout, needs);
     if (timeout < needs && timeouts.length < 20) throw new FanfoldError("OUTCOME_UNKNOWN", "no response");
   };
@@ -60,18 +62,45 @@ test("an upload gets more time while the link is slow", async (t) => {
   await upload();
   needs = 1;
   await upload();
-  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 22, 44, 88, 88, 88, 5]);
+  assert.deepEqual(timeouts, [5, 2, 2, 2, 5, 2, 2, 2, 96, 96, 96, 5]);
 });
 
-test("a quick answer in a stall abandons the long tries", async (t) => {
+/** Returns an uplink whose large requests have timed out for 40 s. */
+async function stall(t, probeMs, isAnswered) {
   let ms = 0;
   t.mock.method(process, "uptime", () => ms / 1000);
-  const { uplink } = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  nodes.post = async () => {
+    ms += probeMs;
+    if (!isAnswered) throw new Error("no response");
+  };
+  const { uplink } = nodes;
   const timeOut = async (timeout) => {
     ms += timeout;
     throw new Error("no response");
   };
   for (let i = 0; i < 8; i++) await assert.rejects(uplink.measure(200_000, 5000, timeOut));
+  await new Promise(setImmediate); // the probe ends
+  return uplink;
+}
+
+for (const [probeMs, isAnswered] of [[30_000, false], [300, true]]) {
+  test(`lost requests get no long try after a probe of ${probeMs} ms`, async (t) => {
+    const uplink = await stall(t, probeMs, isAnswered);
+    assert.equal(await uplink.measure(200_000, 5000, async (timeout) => timeout), 5000);
+  });
+}
+
+test("a node answers the probe of the link", async (t) => {
+  const { address } = await startNode();
+  const nodes = new Nodes({ urls: [`http://${address}`], namespace: "test" }, "");
+  const keepAlive = setInterval(() => {}, 1000); // a probe does not keep the process alive
+  t.after(() => clearInterval(keepAlive));
+  assert.match(String(await nodes.uplink.sendProbe(" \t\r\n", 60_000)), /clusterId/);
+});
+
+test("a quick answer in a stall abandons the long tries", async (t) => {
+  const uplink = await stall(t, 3000, true);
   let abandoned;
   void uplink.measure(200_000, 5000, (_timeout, signal) => new Promise(() => (abandoned = signal)));
   assert.equal(abandoned.aborted, false);
@@ -85,6 +114,7 @@ test("a large report of a polling worker gets more time while the link is slow",
   const intervals = t.mock.method(globalThis, "setInterval", () => undefined);
   const silence = () => intervals.mock.calls.at(-1).arguments[1];
   const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  nodes.post = async () => void (ms += 3000); // the probe
   nodes.request = () => ({ end() {} });
   nodes.response = async () => {
     ms += silence();

@@ -182,6 +182,7 @@ def test_a_result_passes_a_slow_link(proxy, monkeypatch, length):
     usual = 0.1
     monkeypatch.setattr("fanfold._uplink._SLOW_AFTER", 2 * usual)
     monkeypatch.setattr("fanfold._uplink._SLOW_AFTER_TIMEOUTS", 2)
+    monkeypatch.setattr("fanfold._uplink._SLOW_PROBE", 2 * usual)
     # The test's own client shares this class.
     monkeypatch.setattr(
         _wire.Nodes,
@@ -333,15 +334,34 @@ def test_a_heartbeat_tries_the_smallest_rejected_report_and_the_next_follows_it(
     assert outbox.take() == ([reports[2]], [])
 
 
-def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):
+def stall(monkeypatch, probe_seconds, is_answered):
+    """Returns an uplink whose large requests have timed out for 16 s, and its clock."""
     clock = SimpleNamespace(now=0.0)
     monkeypatch.setattr(_uplink, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    uplink = _uplink.Uplink(5.0)
+    inline = SimpleNamespace(Thread=lambda target, **_: SimpleNamespace(start=target))
+    monkeypatch.setattr(_uplink, "threading", inline)
+
+    def send_probe(_padding, _timeout):
+        clock.now += probe_seconds
+        return is_answered
+
+    uplink = _uplink.Uplink(5.0, send_probe)
     for _ in range(8):
         with contextlib.suppress(OSError), uplink.measure(CHUNKED):
             clock.now += 2
             raise OSError from TimeoutError()
-    assert uplink.allowance(CHUNKED) == 16
+    return uplink, clock
+
+
+@pytest.mark.parametrize(("probe_seconds", "is_answered"), [(30, False), (0.3, True)])
+def test_lost_requests_get_no_long_try(monkeypatch, probe_seconds, is_answered):
+    uplink, _ = stall(monkeypatch, probe_seconds, is_answered)
+    assert uplink.allowance(CHUNKED) == 5
+
+
+def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):
+    uplink, clock = stall(monkeypatch, probe_seconds=3, is_answered=True)
+    assert uplink.allowance(CHUNKED) == 4 * 3 * (CHUNKED // (32 << 10))
     waiting, silent = socket.socketpair()
     with waiting, silent:
         waiting.settimeout(20)

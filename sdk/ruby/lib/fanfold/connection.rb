@@ -27,7 +27,7 @@ module Fanfold
 
     def initialize(address, certificates, token)
       @certificates = certificates
-      @uplink = Uplink.new
+      @uplink = Uplink.new { |padding, wait| request("/v1/worker/report", %(#{padding}{"reports":[]}), wait:) }
       @nodes = Array(address).join(",").split(",").map(&:strip).map do |node|
         URI((node.include?("://") ? node : "http#{"s" if certificates}://#{node}").chomp("/"))
       end

@@ -54,7 +54,8 @@ export class Nodes {
   hasSession = false;
   readonly namespace: string;
   readonly bodyLimit = new BodyLimit();
-  readonly uplink = new Uplink(tryTimeout(0));
+  readonly uplink = new Uplink(tryTimeout(0), (padding, timeout) =>
+    this.post(this.pick(), "ClusterStatus", padding + '{"brief":true}', timeout, true));
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;

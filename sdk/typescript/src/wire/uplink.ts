@@ -2,8 +2,10 @@
 // that many uploads share, every try of a large request would time out. So once such requests have done
 // nothing else for a while, they get more time, for as long as they need it.
 //
-// Such a stall can also mean that requests are being lost. So a try gets only as much time as the
-// stall has lasted, and is abandoned if another one shows that the link is fast.
+// Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
+// and its task could time out and run again. So only a probe can grant that time: a padded request that
+// changes nothing must get a late answer. A long try is abandoned if another one shows that the link is fast.
+import { randomBytes } from "node:crypto";
 import { now } from "../duration";
 
 const largeRequest = 32 << 10;
@@ -14,7 +16,15 @@ const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
 const warnEvery = 60_000;
-const headroom = 4; // a renewed allowance is at most this many times what the try has needed
+const headroom = 4; // an allowance is this many times what a request has needed
+const slowProbe = 1000; // longer than the round trips to a distant node
+const probeTimeout = 60_000;
+const probePause = 10_000;
+const probeSizes = [largeRequest, 256 << 10]; // the first passes a full link soon, and the second is that of a chunk
+const whitespace = " \t\r\n";
+
+/** Sends a probe, and fails unless a node answers it. */
+type SendProbe = (padding: string, timeout: number) => Promise<unknown>;
 
 /** Makes a try with that timeout. If it gets a signal, that can end it sooner. */
 type Send<T> = (timeout: number, abandoned?: AbortSignal) => Promise<T>;
@@ -26,13 +36,15 @@ export class Uplink {
   /** When the first of them began. */
   #stalledSince = 0;
   #stalledSize = 0;
+  /** It is 0 unless a probe has granted it. */
   #allowance = 0;
   #slowUntil = -Infinity;
+  #nextProbe = 0;
   #nextWarning = 0;
   readonly #longTries = new Set<AbortController>();
 
   /** `fullTry` is the longest timeout without an allowance. */
-  constructor(readonly fullTry: number) {}
+  constructor(readonly fullTry: number, readonly sendProbe: SendProbe) {}
 
   /** Makes a try of `size` bytes. `send` gets its timeout, which is from `usual` to `most`. */
   async measure<T>(size: number, usual: number, send: Send<T>, most = maxAllowance): Promise<T> {
@@ -51,7 +63,7 @@ export class Uplink {
     }
   }
 
-  /** Whether a request of that size currently gets more time. */
+  /** Whether a request of that size currently stalls or needs more time. */
   isTooSlowFor(size: number): boolean {
     return size >= largeRequest && now() < this.#slowUntil;
   }
@@ -69,7 +81,7 @@ export class Uplink {
   }
 
   #leastTimeout(): number {
-    if (now() < this.#slowUntil) return this.#allowance;
+    if (this.#allowance > 0 && now() < this.#slowUntil) return this.#allowance;
     return this.#timeouts >= slowAfterTimeouts ? this.fullTry : 0; // short tries would only fill the link further
   }
 
@@ -86,17 +98,46 @@ export class Uplink {
   #noteTimeout(size: number, began: number): void {
     if (this.#timeouts === 0) [this.#stalledSince, this.#stalledSize] = [began, size];
     this.#timeouts++;
-    let allowance = now() - this.#stalledSince;
-    if (began < this.#slowUntil) allowance = Math.max(allowance, this.#allowance);
-    else if (this.#timeouts < slowAfterTimeouts || allowance < slowAfter) return;
-    this.#allowance = Math.min(allowance, maxAllowance);
+    const age = now() - this.#stalledSince;
+    const wasSlow = began < this.#slowUntil;
+    this.#allowance = wasSlow && this.#allowance > 0 ? Math.min(Math.max(this.#allowance, age), maxAllowance) : 0;
+    const stalled = this.#timeouts >= slowAfterTimeouts;
+    if (wasSlow || (stalled && age >= slowAfter)) this.#slowUntil = now() + allowanceLasts;
+    if (stalled && this.#allowance === 0 && now() >= this.#nextProbe) void this.#probe();
+  }
+
+  async #probe(): Promise<void> {
+    this.#nextProbe = Infinity;
+    try {
+      for (const size of probeSizes) {
+        // A tunnel would compress spaces.
+        const padding = Array.from(randomBytes(size), (byte) => whitespace[byte % whitespace.length]).join("");
+        const began = now();
+        await this.sendProbe(padding, probeTimeout);
+        const took = now() - began;
+        if (took >= slowProbe) return this.#grant(this.#project(size, took));
+      }
+    } catch {
+      // A probe that is lost or rejected says nothing about the link's speed.
+    } finally {
+      this.#nextProbe = now() + probePause;
+    }
+  }
+
+  #grant(needed: number): void {
+    if (this.#timeouts < slowAfterTimeouts) return; // the stall is over, or a node was to blame
+    this.#allowance = Math.min(Math.max(headroom * needed, slowAfter), maxAllowance);
     this.#slowUntil = now() + allowanceLasts;
+  }
+
+  /** What the stalled request would have taken at the speed of another one. */
+  #project(size: number, took: number): number {
+    return took * Math.max(this.#stalledSize / size, 1);
   }
 
   #noteAnswer(size: number, began: number): void {
     const took = now() - began;
-    // What the stalled request would have taken at this speed.
-    const projected = took * Math.max(this.#stalledSize / size, 1);
+    const projected = this.#project(size, took);
     if (projected < (this.#timeouts >= slowAfterTimeouts ? slowTry : quickTry)) {
       this.#slowUntil = -Infinity;
       for (const controller of this.#longTries) controller.abort();
