@@ -210,17 +210,17 @@ class WorkerTest < FanfoldTest
 
   # They would share the link, and all time out.
   def test_large_reports_still_take_turns_after_one_was_rejected
-    reporter = Fanfold.const_get(:Reporter).new(nil, "n") { Float::INFINITY }
+    gate = Fanfold.const_get(:RequestGate).new
     bytes = 2 << 20
     too_large = Fanfold::Error.new("HTTP", "too large", status: 413)
-    assert_raises(Fanfold::Error) { reporter.send(:asking, bytes) { raise too_large } }
+    assert_raises(Fanfold::Error) { gate.asking(bytes) { raise too_large } }
     events = Queue.new
     upload = lambda do
       events << :begins
       sleep 0.01
       events << :ends
     end
-    Array.new(3) { Thread.new { reporter.send(:limited, bytes, &upload) } }.each(&:join)
+    Array.new(3) { Thread.new { gate.admit(bytes, &upload) } }.each(&:join)
     assert_equal %i[begins ends] * 3, Array.new(6) { events.pop }
   end
 

@@ -5,11 +5,8 @@ module Fanfold
   # They stay together during an outage. If their request fails while an empty one passes, each gets a
   # thread, so that the others overtake one that never passes. A worker's slots limit those threads.
   class Reporter
-    BATCH_BYTES = 256 << 10
-    # A larger request asks first whether it may be sent. Otherwise the worker would read a response 413
-    # only after the upload, for which a shutdown may leave no time.
-    USUAL_BODY_LIMIT = 1 << 20
-    MAX_REQUESTS = 32 # at once, so that the threads do not use up the file descriptors
+    BATCH_BYTES = RequestGate::LARGE_BYTES
+    USUAL_BODY_LIMIT = RequestGate::USUAL_BODY_LIMIT
     # These say nothing about a request's content, and an empty request needs no leader.
     BUSY_STATUSES = [429, 503].freeze
     BUSY_SECONDS = 2 # of retries, so that a rate limit does not make a confirmation start over
@@ -39,13 +36,9 @@ module Fanfold
       @connection = connection
       @namespace = JSON.generate(namespace)
       @queue = Queue.new
-      @requests = SizedQueue.new(MAX_REQUESTS) # a semaphore
-      @large_request = Mutex.new
-      @next_large_request = Mutex.new
-      @large_requests = Queue.new # one item for each that runs or waits
+      @gate = RequestGate.new
       @chunks = ChunkSender.new(namespace.to_s, self, drain_end)
       @turn = Mutex.new
-      @last_answer = nil # to a request above the usual body limit: :too_large or :other
       @body_limit = BodyLimit.new
       @next_warning = @unreliable_until = @rejected_in_a_row = 0
       @lock = Mutex.new
@@ -86,7 +79,7 @@ module Fanfold
     def idle? = @lock.synchronize { @unanswered.empty? }
 
     # Whether a large request runs or waits.
-    def uploading? = !@large_requests.empty?
+    def uploading? = @gate.uploading?
 
     # Returns whether an empty request passes.
     def probe(session)
@@ -97,9 +90,11 @@ module Fanfold
 
     # Makes one try, and returns the response.
     def request(path, body, headers = {})
-      limited(body.bytesize) do
+      @gate.admit(body.bytesize) do
         @connection.uplink.measure(body.bytesize) do |wait|
-          asking(body.bytesize) { |expect| @connection.request(path, body, wait:, headers: headers.merge(expect)).last }
+          @gate.asking(body.bytesize) do |expect|
+            @connection.request(path, body, wait:, headers: headers.merge(expect)).last
+          end
         end
       end
     rescue Error => e
@@ -271,42 +266,6 @@ module Fanfold
       nil
     rescue Error => e
       e unless e.code == "STALE"
-    end
-
-    def limited(bytes, &)
-      large = bytes > BATCH_BYTES
-      entered = (large ? @large_requests : @requests).push(nil)
-      large ? in_turn(bytes, &) : yield
-    ensure
-      entered&.pop
-    end
-
-    # Large requests take turns, because the timeout of each assumes that it has the link to itself.
-    # If the next one will most likely be rejected before its upload, it does not wait for the current one.
-    def in_turn(bytes)
-      @next_large_request.synchronize do
-        return yield if bytes > USUAL_BODY_LIMIT && @last_answer == :too_large
-
-        @large_request.lock
-      end
-      yield
-    ensure
-      @large_request.unlock if @large_request.owned?
-    end
-
-    # Yields the headers with which a request asks whether it may be sent. Some proxies ignore or reject
-    # that question, so a worker asks only at first, and while the answer is 413.
-    def asking(bytes)
-      return yield({}) if bytes <= USUAL_BODY_LIMIT
-
-      begin
-        response = yield(@last_answer == :other ? {} : { "Expect" => "100-continue" })
-        @last_answer = :other
-        response
-      rescue Error => e
-        @last_answer = e.status == 413 ? :too_large : :other
-        raise
-      end
     end
 
     # Makes one try, and returns whether the cluster has accepted all the reports.
