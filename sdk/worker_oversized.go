@@ -68,8 +68,8 @@ func (s *session) warnOfUnrecorded(w *apiv1.JournalWrite) {
 		if r.Kind != "step" {
 			continue
 		}
-		s.log.Warn("a step has run, but its attempt has ended before the step was recorded: if the job continues, "+
-			"the step runs again; otherwise its effect stays, unless durable.CompensateWithKey came before the step",
+		s.log.Warn("a step has run, but is not recorded: if the job continues, the step may run again; "+
+			"otherwise its effect stays, unless durable.CompensateWithKey came before the step",
 			"job", jobOfTask(w.Task), "step", r.Name, "error", wire.ErrBodyTooLarge)
 	}
 }
