@@ -56,6 +56,7 @@ func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
 		const perChunk = 45 * time.Second // longer than the default timeout of a call
+		l.node.probeTime = perChunk / 8
 		var tries atomic.Int64
 		l.node.transfer = func() error {
 			if tries.Add(1) > 20 {
@@ -86,6 +87,7 @@ func TestWorker_EndsTheSlowUploadOfACanceledTask(t *testing.T) {
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
 		const perChunk = 20 * time.Second
+		l.node.probeTime = perChunk / 4
 		l.node.transfer = func() error {
 			time.Sleep(perChunk)
 			return nil

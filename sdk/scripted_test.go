@@ -35,7 +35,8 @@ type scripted struct {
 	keepsAlive bool // it promises keep-alive messages on the streams of await
 	work       func(ctx context.Context, s *workStream) error
 	call       func(method string, msg any) (any, error)
-	transfer   func() error             // fails an upload, a probe or a download; may be nil
+	transfer   func() error             // fails an upload or a download; may be nil
+	probeTime  time.Duration            // how long a probe of the link takes
 	value      func(*valueStream) error // serves a download in place of the ten digits; may be nil
 
 	mu    sync.Mutex
@@ -48,10 +49,11 @@ type (
 	workStream   = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
 )
 
-func (s *scripted) ClusterStatus(_ context.Context, r *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+func (s *scripted) ClusterStatus(ctx context.Context, r *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
 	if isProbe := len(r.Msg.ProtoReflect().GetUnknown()) > 0; isProbe {
-		if err := s.transferError(); err != nil {
-			return nil, err
+		select {
+		case <-time.After(s.probeTime):
+		case <-ctx.Done():
 		}
 	}
 	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: s.address, LeaderId: s.leader, LeaderAddress: s.leader}), nil

@@ -650,7 +650,8 @@ internal sealed class Connection : IDisposable
         var size = body?.Length ?? 0;
         var (allowanceMs, abandoned) = isResult ? uplink.Begin(size) : default;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
-        limit.CancelAfter(Math.Max(5000, allowanceMs) + size / 1000);
+        limit.CancelAfter(Uplink.TimeoutMs(size, allowanceMs));
+        using var probing = allowanceMs > 0 ? uplink.KeepProbing() : null;
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         var type = url.EndsWith(ValueStream.Path, StringComparison.Ordinal) ? ValueStream.MediaType : JsonType;
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new(type) } };
@@ -789,7 +790,8 @@ internal sealed class RetryPace
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
 // and its job could time out and run again. So only a probe can grant that time: a padded request that
-// changes nothing must get a late answer. A long try is abandoned if another one shows that the link is fast.
+// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that the
+// link is fast.
 internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>> sendProbe)
 {
     private const int LargeRequest = 32 << 10;
@@ -800,11 +802,12 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     private const int SlowTryMs = 2000; // renews it
     private const int AllowanceLastsMs = 60_000;
     private const int Headroom = 4; // an allowance is this many times what a request has needed
-    private const int SlowProbeMs = 1000; // longer than the round trips to a distant node
+    private const int SlowProbeMs = 3000; // longer than the round trips of a new connection to a distant node
     private const int ProbeTimeoutMs = 60_000;
-    private const int ProbePauseMs = 10_000;
-    // The first size passes a full link soon, and the second is that of a chunk.
-    private static readonly int[] ProbeSizes = [LargeRequest, 256 << 10];
+    private const int ProbePauseMs = 5000;
+    private const int ProbeTickMs = 1000; // at which a long try checks whether a probe is due
+    // The first size passes a full link soon, and the last is below the usual body limit.
+    private static readonly int[] ProbeSizes = [LargeRequest, 128 << 10, 512 << 10];
     private readonly Lock guard = new();
     private long timeouts; // in a row
     private long stalledSince; // when the first of them began
@@ -816,6 +819,8 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
 
     private bool IsStalled => timeouts >= SlowAfterTimeouts;
 
+    internal static int TimeoutMs(int size, int allowanceMs) => Math.Max(5000, allowanceMs) + size / 1000;
+
     // Returns the least timeout for a new try, and a token that can end the try sooner.
     internal (int AllowanceMs, CancellationToken Abandoned) Begin(int size)
     {
@@ -823,6 +828,24 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
         {
             var applies = size >= LargeRequest && allowanceMs > 0 && clock() <= slowUntil;
             return applies ? (allowanceMs, longTries.Token) : default;
+        }
+    }
+
+    // Probes the link during a long try, until the timer is disposed.
+    internal Timer KeepProbing() => new(_ => _ = EndAllowanceIfFastAsync(), null, ProbeTickMs, ProbeTickMs);
+
+    // Sends a probe if one is due. An earlier one may still be waiting, because it can be lost with the try.
+    internal async Task EndAllowanceIfFastAsync()
+    {
+        lock (guard)
+        {
+            if (clock() < nextProbe) return;
+            nextProbe = clock() + ProbePauseMs;
+        }
+        if (await ProbeAsync(LargeRequest) is not { } took) return;
+        lock (guard)
+        {
+            if (Project(LargeRequest, took) < TimeoutMs(stalledSize, allowanceMs: 0)) EndAllowance();
         }
     }
 
@@ -846,23 +869,30 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
         var wasSlow = began < slowUntil;
         allowanceMs = wasSlow && allowanceMs > 0 ? (int)Math.Clamp(age, allowanceMs, MaxAllowanceMs) : 0;
         if (wasSlow || (IsStalled && age >= SlowAfterMs)) slowUntil = clock() + AllowanceLastsMs;
-        if (IsStalled && allowanceMs == 0 && clock() >= nextProbe) _ = ProbeAsync();
+        if (IsStalled && allowanceMs == 0 && clock() >= nextProbe) _ = ProbeStallAsync(stalledSize);
     }
 
-    private async Task ProbeAsync()
+    // Sends ever larger probes, until one is late or as large as the stalled request.
+    private async Task ProbeStallAsync(int largest)
     {
         nextProbe = clock() + ProbeTimeoutMs;
-        foreach (var size in ProbeSizes)
+        foreach (var size in ProbeSizes.Select(size => Math.Min(size, largest)).Distinct())
         {
-            var padding = Random.Shared.GetItems(" \t\r\n"u8, size); // a tunnel would compress spaces
-            var began = clock();
-            if (!await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs))) break;
-            var took = clock() - began;
+            if (await ProbeAsync(size) is not { } took) break;
             if (took < SlowProbeMs) continue;
             Grant(size, took);
             break;
         }
         lock (guard) nextProbe = clock() + ProbePauseMs;
+    }
+
+    // Returns the duration of one probe, or null if no node has answered it.
+    private async Task<long?> ProbeAsync(int size)
+    {
+        var padding = Random.Shared.GetItems(" \t\r\n"u8, size); // a tunnel would compress spaces
+        var began = clock();
+        var isAnswered = await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs));
+        return isAnswered ? clock() - began : null;
     }
 
     private void Grant(int probeSize, long took)

@@ -222,6 +222,28 @@ internal static class WorkerTests
         return Task.CompletedTask;
     }
 
+    public static async Task AQuickProbeAbandonsALostLongTry(App _)
+    {
+        const int Size = 300_000;
+        long now = 10_000;
+        var probeMs = 3000;
+        var uplink = new Uplink(() => now, (_, _) =>
+        {
+            now += probeMs;
+            return Task.FromResult(true);
+        });
+        for (var i = 0; i < 8; i++) uplink.Note(Size, began: 0, timedOut: true);
+        var abandoned = uplink.Begin(Size).Abandoned;
+        now += 5000; // the next probe is due
+        await uplink.EndAllowanceIfFastAsync();
+        Check.Equal(false, abandoned.IsCancellationRequested);
+        probeMs = 100;
+        now += 5000;
+        using var probing = uplink.KeepProbing();
+        await Task.Delay(30_000, abandoned).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Check.Equal(true, abandoned.IsCancellationRequested);
+    }
+
     public static Task AQuickAnswerInAStallAbandonsTheLongTries(App _)
     {
         const int Size = 300_000;

@@ -174,6 +174,9 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		try, cancel := context.WithCancel(ctx)
 		stop := timeout.AfterFunc(wait+limit, cancel)
 		stopWatching := context.AfterFunc(worthwhile, cancel)
+		if allowance >= slowAfter {
+			go r.probeDuring(try, base)
+		}
 		err := request(try, wait)
 		timedOut := !stop() && err != nil
 		abandoned := !stopWatching() && err != nil

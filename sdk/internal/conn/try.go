@@ -44,6 +44,9 @@ func (r *Router) Try(
 	if allowance > 0 {
 		defer context.AfterFunc(worthwhile, cancel)()
 	}
+	if allowance >= slowAfter {
+		go r.probeDuring(try, base)
+	}
 	defer r.probeLeader(try, base, probeAfter, cancel)()
 	err := f(try)
 	timedOut := err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil

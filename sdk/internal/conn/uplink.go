@@ -12,7 +12,7 @@ import (
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's
 // recovery, and its task could time out and run again. So only a probe can grant that time, and a
-// long try is abandoned if another one shows that the link is fast.
+// long try is abandoned if a probe or another try shows that the link is fast.
 const (
 	largeRequest = 32 << 10
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.

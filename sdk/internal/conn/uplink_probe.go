@@ -11,40 +11,76 @@ import (
 )
 
 // A probe tells a slow link from a route that loses large requests. It is a padded request that
-// changes nothing, and it waits for its answer while the results keep their short tries. Only a
-// late answer shows a slow link.
+// changes nothing. In a stall, only a late answer to a probe grants an allowance. During long
+// tries, a quick answer ends the allowance: a try that is still waiting then has been lost.
 const (
-	slowProbe    = time.Second // longer than the round trips to a distant node
+	slowProbe    = 3 * time.Second // longer than the round trips of a new connection to a distant node
 	probeTimeout = time.Minute
-	probePause   = 10 * time.Second
+	probePause   = 5 * time.Second
+	probeTick    = time.Second // at which a long try checks whether a probe is due
 )
 
-// The first size passes a full link soon, and the second is that of a chunk.
-var probeSizes = [...]int{largeRequest, 256 << 10}
+// The first size passes a full link soon, and the last is below the usual body limit.
+var probeSizes = [...]int{largeRequest, 128 << 10, 512 << 10}
 
 // noteTry records that a try of about size bytes at base has just ended.
 func (r *Router) noteTry(base string, size int, began time.Time, timedOut bool) {
 	r.uplink.note(size, began, timedOut)
-	if timedOut && r.uplink.beginProbe() {
-		go r.probeUplink(base)
+	if !timedOut {
+		return
+	}
+	if stalledSize, isDue := r.uplink.beginStallProbes(); isDue {
+		go r.probeStall(base, stalledSize)
 	}
 }
 
-func (r *Router) probeUplink(base string) {
-	defer r.uplink.endProbe()
-	ctx, cancel := context.WithTimeout(r.life, probeTimeout)
-	defer cancel()
+// probeStall sends ever larger probes, until one is late or as large as the stalled request.
+func (r *Router) probeStall(base string, stalledSize int) {
+	defer r.uplink.endStallProbes()
 	for _, size := range probeSizes {
-		request := paddedStatusRequest(size)
-		began := time.Now()
-		if err := r.cfg.SendProbe(ctx, base, request); err != nil {
+		size = min(size, stalledSize)
+		took, err := r.probeUplink(base, size)
+		if err != nil {
 			return
 		}
-		if took := time.Since(began); took >= slowProbe {
+		if took >= slowProbe {
 			r.uplink.grant(size, took)
 			return
 		}
+		if size == stalledSize {
+			return
+		}
 	}
+}
+
+// probeDuring probes the link until a long try ends. It does not wait for a probe's answer, because
+// a probe can be lost with the try.
+func (r *Router) probeDuring(try context.Context, base string) {
+	probe := func() {
+		if took, err := r.probeUplink(base, largeRequest); err == nil {
+			r.uplink.endAllowanceIfFast(took)
+		}
+	}
+	for {
+		select {
+		case <-try.Done():
+			return
+		case <-time.After(probeTick):
+		}
+		if r.uplink.takeProbeTurn() {
+			go probe()
+		}
+	}
+}
+
+// probeUplink sends one probe, and returns its duration.
+func (r *Router) probeUplink(base string, size int) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(r.life, probeTimeout)
+	defer cancel()
+	request := paddedStatusRequest(size)
+	began := time.Now()
+	err := r.cfg.SendProbe(ctx, base, request)
+	return time.Since(began), err
 }
 
 // paddedStatusRequest puts its padding in a field that no node knows.
@@ -57,22 +93,34 @@ func paddedStatusRequest(size int) *apiv1.ClusterStatusRequest {
 	return request
 }
 
-// beginProbe reports whether the caller must probe the link, and then call endProbe.
-func (u *uplink) beginProbe() bool {
+// beginStallProbes reports whether the caller must probe the link, and then call endStallProbes.
+func (u *uplink) beginStallProbes() (stalledSize int, isDue bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := time.Now()
 	if u.timeouts < slowAfterTimeouts || u.allowance > 0 || now.Before(u.nextProbe) {
-		return false
+		return 0, false
 	}
 	u.nextProbe = now.Add(probeTimeout)
-	return true
+	return u.stalledSize, true
 }
 
-func (u *uplink) endProbe() {
+func (u *uplink) endStallProbes() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.nextProbe = time.Now().Add(probePause)
+}
+
+// takeProbeTurn lets all long tries share one pace of probes.
+func (u *uplink) takeProbeTurn() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	now := time.Now()
+	if now.Before(u.nextProbe) {
+		return false
+	}
+	u.nextProbe = now.Add(probePause)
+	return true
 }
 
 // grant starts the allowance after a probe of size bytes was answered late.
@@ -82,9 +130,19 @@ func (u *uplink) grant(size int, took time.Duration) {
 	if u.timeouts < slowAfterTimeouts {
 		return // the stall is over, or a node was to blame
 	}
-	u.allowance = min(max(headroom*u.project(size, took), slowAfter), maxAllowance)
+	u.allowance = min(headroom*u.project(size, took), maxAllowance)
 	u.slowUntil = time.Now().Add(allowanceLasts)
 	if u.longTries == nil {
 		u.longTries, u.abandon = context.WithCancel(context.Background())
+	}
+}
+
+// endAllowanceIfFast is told the duration of the smallest probe. The link is fast if the usual
+// timeout is enough.
+func (u *uplink) endAllowanceIfFast(took time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.project(largeRequest, took) < TryTimeout {
+		u.endAllowance()
 	}
 }

@@ -3,6 +3,7 @@ package conn
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,9 +28,9 @@ func probingRouter(t *testing.T, send func(ctx context.Context, size int) error)
 	return NewRouter(t.Context(), Config{URLs: []string{"http://proxy"}, SendProbe: sendProbe})
 }
 
-// slowRouter returns a router whose link is too slow only for the larger probe.
+// slowRouter returns a router whose link is too slow for all but the smallest probe.
 func slowRouter(t *testing.T) *Router {
-	const bytesPerSecond = 100 << 10
+	const bytesPerSecond = 32 << 10
 	return probingRouter(t, func(ctx context.Context, size int) error {
 		return upload(ctx, time.Duration(size)*time.Second/bytesPerSecond)
 	})
@@ -160,6 +161,44 @@ func TestUplink_LostRequestsGetNoLongTry(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A long try is lost, and no other result is there to show that the link has become fast.
+func TestUplink_AQuickProbeAbandonsALostLongTry(t *testing.T) {
+	const size = 200 << 10
+	senders := map[string]func(*Router, context.Context, func(context.Context) error) error{
+		"upload": func(router *Router, ctx context.Context, send func(context.Context) error) error {
+			return router.Try(ctx, "http://proxy", 0, TryTimeout, size, send)
+		},
+		"message": func(router *Router, ctx context.Context, send func(context.Context) error) error {
+			return router.SendWork(ctx, "http://proxy", size, send)
+		},
+	}
+	for name, sendResult := range senders {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(probeTimeout) // the tries and the probes must end
+			var isFast atomic.Bool
+			router := probingRouter(t, func(ctx context.Context, _ int) error {
+				if isFast.Load() {
+					return nil
+				}
+				return upload(ctx, 4*time.Second)
+			})
+			sendWork(t, router, size, 14*time.Second)
+			send := func(ctx context.Context) error {
+				if isFast.Swap(true) {
+					return nil
+				}
+				return upload(ctx, time.Hour)
+			}
+			began := time.Now()
+			for sendResult(router, t.Context(), send) != nil {
+			}
+			if took := time.Since(began); took > probePause+time.Second {
+				t.Errorf("the %s passes %v after the link has become fast", name, took)
+			}
+		})
 	}
 }
 

@@ -313,7 +313,7 @@ class WorkerTest < FanfoldTest
       raise Fanfold::Error.new("OUTCOME_UNKNOWN", "lost") unless answered
     end
     probe = nil
-    uplink.define_singleton_method(:start_probe) { probe = super() }
+    uplink.define_singleton_method(:start_stall_probes) { probe = super() }
     waits = []
     try = lambda do |needs|
       uplink.measure(300_000) do |wait|
@@ -336,7 +336,15 @@ class WorkerTest < FanfoldTest
   def test_a_node_answers_the_probe_of_the_link
     uplink = Fanfold.const_get(:Connection).new(ENV.fetch("FANFOLD_ADDR"), nil, nil).uplink
     now = 0
-    Fanfold.stub(:now, -> { now += 1 }) { assert uplink.send(:probe) }
+    Fanfold.stub(:now, -> { now += 1 }) { assert uplink.send(:probe, 100) }
+  end
+
+  def test_a_quick_probe_abandons_a_lost_long_try
+    uplink = Fanfold.const_get(:Uplink).new { nil }
+    uplink.send(:allow, 30, 120)
+    error = assert_raises(Fanfold::Error) { uplink.measure(300_000) { |wait| sleep(wait) } }
+    assert_equal "OUTCOME_UNKNOWN", error.code
+    assert_equal 0, uplink.measure(300_000) { |wait| wait }
   end
 
   def test_lost_requests_get_no_long_try

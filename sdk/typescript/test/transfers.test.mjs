@@ -99,7 +99,25 @@ test("a node answers the probe of the link", async (t) => {
   assert.match(String(await nodes.uplink.sendProbe(" \t\r\n", 60_000)), /clusterId/);
 });
 
+test("a quick probe abandons a lost long try", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const uplink = await stall(t, 3000, true);
+  let abandoned;
+  void uplink.measure(200_000, 5000, (_timeout, signal) => new Promise(() => (abandoned = signal)));
+  const probeAt = async (seconds, took) => {
+    t.mock.method(process, "uptime", () => seconds);
+    uplink.sendProbe = async () => void (seconds += took);
+    t.mock.timers.tick(1000);
+    await new Promise(setImmediate);
+  };
+  await probeAt(50, 3);
+  assert.equal(abandoned.aborted, false);
+  await probeAt(60, 0.1);
+  assert.equal(abandoned.aborted, true);
+});
+
 test("a quick answer in a stall abandons the long tries", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] }); // the try never ends, and would probe forever
   const uplink = await stall(t, 3000, true);
   let abandoned;
   void uplink.measure(200_000, 5000, (_timeout, signal) => new Promise(() => (abandoned = signal)));

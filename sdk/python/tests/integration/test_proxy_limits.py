@@ -338,18 +338,18 @@ def stall(monkeypatch, probe_seconds, is_answered):
     """Returns an uplink whose large requests have timed out for 16 s, and its clock."""
     clock = SimpleNamespace(now=0.0)
     monkeypatch.setattr(_uplink, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    inline = SimpleNamespace(Thread=lambda target, **_: SimpleNamespace(start=target))
-    monkeypatch.setattr(_uplink, "threading", inline)
+    clock.probe_seconds = probe_seconds
 
     def send_probe(_padding, _timeout):
-        clock.now += probe_seconds
+        clock.now += clock.probe_seconds
         return is_answered
 
     uplink = _uplink.Uplink(5.0, send_probe)
-    for _ in range(8):
-        with contextlib.suppress(OSError), uplink.measure(CHUNKED):
-            clock.now += 2
-            raise OSError from TimeoutError()
+    with mock.patch.object(_uplink, "_in_background", lambda run: run()):
+        for _ in range(8):
+            with contextlib.suppress(OSError), uplink.measure(CHUNKED):
+                clock.now += 2
+                raise OSError from TimeoutError()
     return uplink, clock
 
 
@@ -357,6 +357,19 @@ def stall(monkeypatch, probe_seconds, is_answered):
 def test_lost_requests_get_no_long_try(monkeypatch, probe_seconds, is_answered):
     uplink, _ = stall(monkeypatch, probe_seconds, is_answered)
     assert uplink.allowance(CHUNKED) == 5
+
+
+def test_a_quick_probe_abandons_a_lost_long_try(monkeypatch):
+    uplink, clock = stall(monkeypatch, probe_seconds=3, is_answered=True)
+    monkeypatch.setattr(_uplink, "_PROBE_TICK", 0.01)
+    clock.probe_seconds = 0
+    clock.now += 5  # the next probe is due
+    waiting, silent = socket.socketpair()
+    with waiting, silent:
+        waiting.settimeout(20)
+        uplink.watch(CHUNKED, waiting)
+        with uplink.measure(CHUNKED):
+            assert waiting.recv(1) == b""
 
 
 def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):

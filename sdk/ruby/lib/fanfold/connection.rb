@@ -90,7 +90,7 @@ module Fanfold
       node, http = take
       http ||= connect(node)
       body = yield if block_given?
-      http.read_timeout = http.write_timeout = wait + 3 + (body.to_s.bytesize / 1e6)
+      http.read_timeout = http.write_timeout = wait + Uplink.usual_timeout(body.to_s.bytesize)
       http.continue_timeout = 0.3 # for a request with the header Expect, which a proxy may ignore
       response = http.send_request(body ? "POST" : "GET", node.path + path, body, @headers.merge(headers))
       raise error_of(response) unless %w[200 202].include?(response.code)

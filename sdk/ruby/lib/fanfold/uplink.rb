@@ -8,7 +8,8 @@ module Fanfold
   #
   # Such a stall can also mean that requests are being lost. A long try would then miss the route's
   # recovery, and its job could time out and run again. So only a probe can grant that time: a padded
-  # request that changes nothing must get a late answer.
+  # request that changes nothing must get a late answer. A long try is abandoned if a later probe shows
+  # that the link is fast.
   class Uplink
     LARGE_REQUEST = 32 << 10
     SLOW_AFTER = 10 # outlasts a failover
@@ -18,11 +19,15 @@ module Fanfold
     SLOW_TRY = 2 # renews it
     ALLOWANCE_LASTS = 60
     HEADROOM = 4 # an allowance is this many times what a request has needed
-    SLOW_PROBE = 1 # longer than the round trips to a distant node
+    SLOW_PROBE = 3 # longer than the round trips of a new connection to a distant node
     PROBE_TIMEOUT = 60
-    PROBE_PAUSE = 10
-    PROBE_SIZES = [LARGE_REQUEST, 256 << 10].freeze # the first passes a full link soon, the second is that of a chunk
+    PROBE_PAUSE = 5
+    PROBE_TICK = 0.25 # at which a long try checks whether a probe is due, or was quick
+    # The first size passes a full link soon, and the last is below the usual body limit.
+    PROBE_SIZES = [LARGE_REQUEST, 128 << 10, 512 << 10].freeze
     WHITESPACE = " \t\r\n".bytes.freeze
+
+    def self.usual_timeout(bytes) = 3 + (bytes / 1e6)
 
     # The block sends a probe with the given padding and timeout, and raises Error unless it is answered.
     def initialize(&send_probe)
@@ -31,7 +36,7 @@ module Fanfold
       @timeouts = 0 # in a row
       @stalled_since = @stalled_bytes = 0 # of the first of them
       @allowance = 0 # unless a probe has granted it
-      @slow_until = @next_probe = -Float::INFINITY
+      @slow_until = @next_probe = @found_fast_at = -Float::INFINITY
     end
 
     # Yields the seconds to add to the timeout of a try.
@@ -39,8 +44,10 @@ module Fanfold
       return yield(0) if bytes < LARGE_REQUEST
 
       began = Fanfold.now
+      wait = began > @slow_until ? 0 : @allowance
       begin
-        yield(began > @slow_until ? 0 : @allowance).tap { note_answer(bytes, began) }
+        response = wait.zero? ? yield(0) : probing(began) { yield(wait) }
+        response.tap { note_answer(bytes, began) }
       rescue Error => e
         e.cause.is_a?(Timeout::Error) ? note_timeout(bytes, began) : note_answer(bytes, began)
         raise
@@ -68,35 +75,70 @@ module Fanfold
         was_slow = began < @slow_until
         @allowance = was_slow && @allowance.positive? ? age.clamp(@allowance, MAX_ALLOWANCE) : 0
         @slow_until = Fanfold.now + ALLOWANCE_LASTS if was_slow || (stalled? && age >= SLOW_AFTER)
-        start_probe if stalled? && @allowance.zero? && Fanfold.now >= @next_probe
+        start_stall_probes if stalled? && @allowance.zero? && Fanfold.now >= @next_probe
       end
     end
 
     def stalled? = @timeouts >= SLOW_AFTER_TIMEOUTS
 
-    def start_probe
+    def start_stall_probes
       @next_probe = Fanfold.now + PROBE_TIMEOUT
       Thread.new do
-        bytes, took = probe
+        needed = probe_stall
         @lock.synchronize do
           # Meanwhile, the stall may have ended, or a node may have turned out to be its cause.
-          allow(project(bytes, took), MAX_ALLOWANCE) if took && stalled?
+          allow(needed, MAX_ALLOWANCE) if needed && stalled?
           @next_probe = Fanfold.now + PROBE_PAUSE
         end
       end
     end
 
-    # Returns the size and the duration of a probe that was answered late, or nil.
-    def probe
-      PROBE_SIZES.each do |bytes|
-        # A tunnel would compress spaces.
-        padding = Random.urandom(bytes).bytes.map { |byte| WHITESPACE[byte % WHITESPACE.size] }.pack("C*")
-        began = Fanfold.now
-        @send_probe.call(padding, PROBE_TIMEOUT)
-        took = Fanfold.now - began
-        return [bytes, took] if took >= SLOW_PROBE
+    # Sends ever larger probes, until one is late or as large as the stalled request. After a late one, it
+    # returns the time that the stalled request needs.
+    def probe_stall
+      PROBE_SIZES.map { |bytes| [bytes, @stalled_bytes].min }.uniq.each do |bytes|
+        took = probe(bytes)
+        return nil unless took
+        return project(bytes, took) if took >= SLOW_PROBE
       end
       nil
+    end
+
+    # Makes a long try, and probes the link meanwhile. The try has a thread, so that it can be abandoned.
+    def probing(began)
+      try = Thread.new do
+        Thread.current.report_on_exception = false # join raises it
+        yield
+      end
+      until try.join(PROBE_TICK)
+        raise Error.new("OUTCOME_UNKNOWN", "no response, but another request passed") if @found_fast_at > began
+
+        Thread.new { end_allowance_if_fast } if take_probe_turn # a probe can be lost with the try
+      end
+      try.value
+    ensure
+      try&.kill
+    end
+
+    def take_probe_turn = @lock.synchronize { @next_probe = Fanfold.now + PROBE_PAUSE if Fanfold.now >= @next_probe }
+
+    def end_allowance_if_fast
+      took = probe(LARGE_REQUEST)
+      return unless took && project(LARGE_REQUEST, took) < Uplink.usual_timeout(@stalled_bytes)
+
+      @lock.synchronize do
+        @slow_until = -Float::INFINITY
+        @found_fast_at = Fanfold.now
+      end
+    end
+
+    # Returns the duration of one probe, or nil if no node has answered it.
+    def probe(bytes)
+      # A tunnel would compress spaces.
+      padding = Random.urandom(bytes).bytes.map { |byte| WHITESPACE[byte % WHITESPACE.size] }.pack("C*")
+      began = Fanfold.now
+      @send_probe.call(padding, PROBE_TIMEOUT)
+      Fanfold.now - began
     rescue Error
       nil
     end

@@ -176,7 +176,7 @@ export class Nodes {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
     const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
     const timer = abortWhenSilent(request, timeout, () => this.uplink.silent(body.length));
-    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, but another upload passed")));
+    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, but another request passed")));
     try {
       const response = await this.response(node, request.end(body));
       if (response.headers["fanfold-follower"]) this.#lookForLeader(node);

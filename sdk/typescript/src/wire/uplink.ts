@@ -4,7 +4,8 @@
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
 // and its task could time out and run again. So only a probe can grant that time: a padded request that
-// changes nothing must get a late answer. A long try is abandoned if another one shows that the link is fast.
+// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that the
+// link is fast.
 import { randomBytes } from "node:crypto";
 import { now } from "../duration";
 
@@ -17,10 +18,12 @@ const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
 const warnEvery = 60_000;
 const headroom = 4; // an allowance is this many times what a request has needed
-const slowProbe = 1000; // longer than the round trips to a distant node
+const slowProbe = 3000; // longer than the round trips of a new connection to a distant node
 const probeTimeout = 60_000;
-const probePause = 10_000;
-const probeSizes = [largeRequest, 256 << 10]; // the first passes a full link soon, and the second is that of a chunk
+const probePause = 5000;
+const probeTick = 1000; // at which a long try checks whether a probe is due
+// The first size passes a full link soon, and the last is below the usual body limit.
+const probeSizes = [largeRequest, 128 << 10, 512 << 10];
 const whitespace = " \t\r\n";
 
 /** Sends a probe, and fails unless a node answers it. */
@@ -88,9 +91,11 @@ export class Uplink {
   async #sendLong<T>(timeout: number, send: Send<T>): Promise<T> {
     const controller = new AbortController();
     this.#longTries.add(controller);
+    const probing = setInterval(() => void this.#endAllowanceIfFast(), probeTick);
     try {
       return await send(timeout, controller.signal);
     } finally {
+      clearInterval(probing);
       this.#longTries.delete(controller);
     }
   }
@@ -103,31 +108,47 @@ export class Uplink {
     this.#allowance = wasSlow && this.#allowance > 0 ? Math.min(Math.max(this.#allowance, age), maxAllowance) : 0;
     const stalled = this.#timeouts >= slowAfterTimeouts;
     if (wasSlow || (stalled && age >= slowAfter)) this.#slowUntil = now() + allowanceLasts;
-    if (stalled && this.#allowance === 0 && now() >= this.#nextProbe) void this.#probe();
+    if (stalled && this.#allowance === 0 && now() >= this.#nextProbe) void this.#probeStall();
   }
 
-  async #probe(): Promise<void> {
-    this.#nextProbe = Infinity;
-    try {
-      for (const size of probeSizes) {
-        // A tunnel would compress spaces.
-        const padding = Array.from(randomBytes(size), (byte) => whitespace[byte % whitespace.length]).join("");
-        const began = now();
-        await this.sendProbe(padding, probeTimeout);
-        const took = now() - began;
-        if (took >= slowProbe) return this.#grant(this.#project(size, took));
-      }
-    } catch {
-      // A probe that is lost or rejected says nothing about the link's speed.
-    } finally {
-      this.#nextProbe = now() + probePause;
+  /** Sends ever larger probes, until one is late or as large as the stalled request. */
+  async #probeStall(): Promise<void> {
+    this.#nextProbe = now() + probeTimeout;
+    for (const size of new Set(probeSizes.map((size) => Math.min(size, this.#stalledSize)))) {
+      const took = await this.#probe(size);
+      if (took === undefined) break;
+      if (took < slowProbe) continue;
+      this.#grant(this.#project(size, took));
+      break;
     }
+    this.#nextProbe = now() + probePause;
+  }
+
+  /** Sends a probe if one is due. An earlier one may still be waiting, because it can be lost with the try. */
+  async #endAllowanceIfFast(): Promise<void> {
+    if (now() < this.#nextProbe) return;
+    this.#nextProbe = now() + probePause;
+    const took = await this.#probe(largeRequest);
+    if (took !== undefined && this.#project(largeRequest, took) < this.fullTry) this.#endAllowance();
+  }
+
+  /** Returns the duration of one probe, unless no node has answered it. */
+  async #probe(size: number): Promise<number | undefined> {
+    // A tunnel would compress spaces.
+    const padding = Array.from(randomBytes(size), (byte) => whitespace[byte % whitespace.length]).join("");
+    const began = now();
+    return this.sendProbe(padding, probeTimeout).then(() => now() - began, () => undefined);
   }
 
   #grant(needed: number): void {
     if (this.#timeouts < slowAfterTimeouts) return; // the stall is over, or a node was to blame
-    this.#allowance = Math.min(Math.max(headroom * needed, slowAfter), maxAllowance);
+    this.#allowance = Math.min(headroom * needed, maxAllowance);
     this.#slowUntil = now() + allowanceLasts;
+  }
+
+  #endAllowance(): void {
+    this.#slowUntil = -Infinity;
+    for (const controller of this.#longTries) controller.abort();
   }
 
   /** What the stalled request would have taken at the speed of another one. */
@@ -139,8 +160,7 @@ export class Uplink {
     const took = now() - began;
     const projected = this.#project(size, took);
     if (projected < (this.#timeouts >= slowAfterTimeouts ? slowTry : quickTry)) {
-      this.#slowUntil = -Infinity;
-      for (const controller of this.#longTries) controller.abort();
+      this.#endAllowance();
     } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {
       return; // it says little about much larger requests
     } else if (took > slowTry && began < this.#slowUntil) {
