@@ -49,6 +49,32 @@ func TestWorker_WarnsOfAnUploadThatKeepsFailing(t *testing.T) {
 	}
 }
 
+// On a full link, every connection is lost before a large report has passed.
+func TestWorker_WarnsOfAReportThatOutlivesItsLinks(t *testing.T) {
+	for _, test := range []struct{ size, links, warnings int }{{100 << 10, 1, 0}, {100 << 10, 3, 1}, {100, 3, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			large := sdk.NewTask("large", func(context.Context, int) (string, error) {
+				return strings.Repeat("x", test.size), nil
+			})
+			l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
+			s := l.next(t, false)
+			s.assign("large", "1", 0, 1)
+			report := s.reports(1)[0]
+			for range test.links {
+				time.Sleep(3 * time.Second)
+				s.kill()
+				s = l.next(t, true)
+				s.reports(1)
+			}
+			wantEqual(t, strings.Count(l.clientLogs.String(), "keeps failing"), test.warnings)
+			s.ack("", report)
+			stop()
+			s.leave()
+			<-done
+		})
+	}
+}
+
 func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large := sdk.NewTask("large", func(context.Context, int) (string, error) {

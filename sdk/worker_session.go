@@ -52,7 +52,8 @@ type session struct {
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
 	oversized      map[fence]oversized
-	uploads        map[fence][]byte // the large results among the reports
+	resentSince    map[fence]time.Time // of the large reports that the last link began with
+	uploads        map[fence][]byte    // the large results among the reports
 	progress       map[fence]*apiv1.Progress
 	journals       journalQueue
 	appends        appendCounts

@@ -99,6 +99,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	defer s.mu.Unlock()
 	s.link, s.stalledUntil = l, time.Time{}
 	s.resend()
+	s.noteResentReports()
 	s.resendWrites(w.Journals)
 	s.retryOversized()
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond

@@ -17,13 +17,23 @@ _log = logging.getLogger("fanfold")
 _MESSAGE_REPORTS = 1000
 _MESSAGE_BYTES = 1 << 20
 _TRY_LATER = ("OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN")
-_WARN_EVERY = 30.0
+_LARGE_REPORT = 32 << 10  # a smaller one passes any link on which the worker can connect
+_WARN_AFTER, _WARN_EVERY = 5.0, 30.0
+_OVERSIZED_WARNING = (
+    "a proxy rejects the result of job %s as too large; still retrying: raise the proxy's limit, "
+    "such as nginx's client_max_body_size"
+)
+_STALLED_WARNING = (
+    "the upload of the result of job %s keeps timing out, and is retried: on a slow link, lower "
+    "the worker's concurrency, or return smaller results"
+)
 
 
 class _Report:
     def __init__(self, report: dict[str, Any], log: dict[str, Any] | None) -> None:
         self.report = report
         self.log = log  # travels in the same message, and is applied before the report
+        self.first_welcome = math.inf  # when a new link first began with it
         error = report["failure"]["error"] if "failure" in report else {}
         self.size = (
             64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
@@ -83,19 +93,25 @@ class Outbox:
             return
         entry.log = None  # it went ahead of the report
         self._oversized.add(entry)
-        self._warn_of_oversized(report)
+        self._warn(_OVERSIZED_WARNING, report)
 
-    def _warn_of_oversized(self, report: dict[str, Any]) -> None:
-        """Without this warning, the job would seem to hang in its task."""
+    def note_welcome(self) -> None:
+        """Warns of a large report that outlives its links, although the leader is within reach."""
+        now = time.monotonic()
+        for entry in self.unanswered.values():
+            if entry.size < _LARGE_REPORT or entry in self._oversized:
+                continue
+            entry.first_welcome = min(entry.first_welcome, now)
+            if now - entry.first_welcome >= _WARN_AFTER:
+                self._warn(_STALLED_WARNING, entry.report)
+
+    def _warn(self, warning: str, report: dict[str, Any]) -> None:
+        """Without a warning, the report's job would seem to hang in its task."""
         if time.monotonic() < self._warning_due:
             return
         self._warning_due = time.monotonic() + _WARN_EVERY
         job = base64.b64decode(report["task"]["job"])
-        _log.warning(
-            "a proxy rejects the result of job %s as too large; still retrying: raise the proxy's "
-            "limit, such as nginx's client_max_body_size",
-            id_text(int.from_bytes(job, "big")),
-        )
+        _log.warning(warning, id_text(int.from_bytes(job, "big")))
 
     def take(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
         """The reports and logs for one message."""

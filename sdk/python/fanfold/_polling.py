@@ -148,9 +148,7 @@ class Polling:
         try:
             with nodes.uplink.measure(uploaded):
                 answer = nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
-        except Lost as e:
-            if isinstance(e.__cause__, socket.timeout):
-                nodes.uplink.warn(uploaded)
+        except Lost:
             if conn.sock is not None:
                 self._stalled.append(self._connections.pop(method))
             raise

@@ -100,6 +100,7 @@ class Session:
             work.revoke(fence, "lost")
         for lane in work.lanes:  # the last change may have been lost with the previous stream
             lane.changed |= self._prefetched
+        work.outbox.note_welcome()
         self.id = w.get("session", "0")
         # Where the two differ, "session" is a secret.
         _log.info("worker %s is connected, session %s", self.name, w.get("id", self.id))

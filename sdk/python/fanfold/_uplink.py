@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import math
 import os
 import socket
@@ -11,9 +10,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-_log = logging.getLogger("fanfold")
-
-_WARN_EVERY = 60.0
 _LARGE_REQUEST = 32 << 10
 # A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 _SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
@@ -59,7 +55,6 @@ class Uplink:
         self._allowance = 0.0  # unless a probe has granted it
         self._slow_until = -math.inf
         self._probe_due = -math.inf
-        self._warning_due = -math.inf
         self._long_tries: set[socket.socket] = set()
 
     def allowance(self, size: int) -> float:
@@ -81,15 +76,6 @@ class Uplink:
 
     def is_too_slow_for(self, size: int) -> bool:
         return size >= _LARGE_REQUEST and self.is_slow()
-
-    def warn(self, size: int) -> None:
-        """Is told of a message that timed out. Its jobs would seem to hang in their tasks."""
-        if self.is_too_slow_for(size) and time.monotonic() >= self._warning_due:
-            self._warning_due = time.monotonic() + _WARN_EVERY
-            _log.warning(
-                "the upload of a result keeps timing out, and is retried: on a slow link, lower "
-                "the worker's concurrency, or return smaller results"
-            )
 
     def is_slow(self) -> bool:
         return time.monotonic() < self._slow_until

@@ -43,6 +43,22 @@ for (const [outage, warnedAt] of [[10, []], [100, [16, 76]]]) {
   });
 }
 
+for (const [size, links, count] of [[100_000, 1, 0], [100_000, 3, 1], [9, 3, 0]]) {
+  test(`a report of ${size} bytes that outlives ${links} links warns ${count} times`, (t) => {
+    let seconds = 0;
+    t.mock.method(process, "uptime", () => seconds);
+    const warnings = [];
+    const outbox = new Outbox({}, ([, text]) => warnings.push(text), () => {});
+    outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(size));
+    for (let i = 0; i < links; i++) {
+      outbox.take(true);
+      seconds += 10;
+      outbox.resend(true);
+    }
+    assert.deepEqual(warnings.map((text) => text.includes("job J keeps timing out")), Array(count).fill(true));
+  });
+}
+
 test("an upload gets more time while the link is slow", async (t) => {
   let ms = 0;
   let needs = 45_000;

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from fanfold import Client, _host, _runner, _wire, current
+from fanfold import Client, _host, _outbox, _runner, _wire, current
 from fanfold._hooks import Hooks
 from fanfold._values import INLINE_MAX
 from fanfold.testing import task_context
@@ -52,3 +52,17 @@ def test_a_failing_upload_is_logged(
     for message in caplog.messages:
         assert "still retrying the upload of the result of job J" in message
         assert f"HTTP {status}" in message
+
+
+@pytest.mark.parametrize(
+    ("size", "links", "warnings"), [(100_000, 1, 0), (100_000, 3, 1), (9, 3, 0)]
+)
+def test_a_report_that_outlives_its_links_is_logged(monkeypatch, caplog, size, links, warnings):
+    seconds = 0
+    monkeypatch.setattr(_outbox, "time", SimpleNamespace(monotonic=lambda: seconds))
+    outbox = _outbox.Outbox()
+    outbox.post((1, 0), {"task": {"job": "AA=="}, "result": {"inline": "1" * size}})
+    for _ in range(links):
+        seconds += 10
+        outbox.note_welcome()
+    assert ["keeps timing out" in message for message in caplog.messages] == [True] * warnings

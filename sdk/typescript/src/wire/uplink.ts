@@ -16,7 +16,6 @@ const maxAllowance = 120_000; // a node waits no longer for the body of a reques
 const quickTry = 250; // ends the allowance
 const slowTry = 2000; // renews it
 const allowanceLasts = 60_000;
-const warnEvery = 60_000;
 const headroom = 4; // an allowance is this many times what a request has needed
 const slowProbe = 3000; // longer than the round trips of a new connection to a distant node
 const probeTimeout = 60_000;
@@ -43,7 +42,6 @@ export class Uplink {
   #allowance = 0;
   #slowUntil = -Infinity;
   #nextProbe = 0;
-  #nextWarning = 0;
   readonly #longTries = new Set<AbortController>();
 
   /** `fullTry` is the longest timeout without an allowance. */
@@ -69,13 +67,6 @@ export class Uplink {
   /** Whether a request of that size currently stalls or needs more time. */
   isTooSlowFor(size: number): boolean {
     return size >= largeRequest && now() < this.#slowUntil;
-  }
-
-  /** Whether the user should now learn that a request of that size keeps timing out. */
-  isWarningDue(size: number): boolean {
-    if (!this.isTooSlowFor(size) || now() < this.#nextWarning) return false;
-    this.#nextWarning = now() + warnEvery;
-    return true;
   }
 
   /** Learns of any request that a node leaves unanswered. If that is small, the link is not to blame. */

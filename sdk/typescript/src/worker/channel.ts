@@ -17,9 +17,6 @@ const usualSilence = pollWait + pollGrace;
 const maxSilence = 15_000;
 const backendDown = [502, 503, 504];
 
-const slowLinkWarning = "the upload of a result keeps timing out, and is retried: " +
-  "on a slow link, lower the worker's concurrency, or return smaller results";
-
 export interface Channel {
   /** A node has begun to respond. */
   readonly answered: boolean;
@@ -152,7 +149,6 @@ export class PollChannel implements Channel {
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
     const onSilence = (): void => {
       nodes.uplink.silent(body.length);
-      if (nodes.uplink.isWarningDue(body.length)) this.session.post(["warn", slowLinkWarning]);
       this.onSilence();
     };
     const timer = this.answered ? setInterval(onSilence, silence) : undefined;

@@ -16,7 +16,9 @@ const maxSessionLog = 2 << 20;
 
 const uploadWarnAfter = 15_000; // longer than a failover
 const uploadWarnEvery = 60_000;
-const oversizedWarnEvery = 30_000;
+const largeReport = 32 << 10; // a smaller one passes any link on which the worker can connect
+const reportWarnAfter = 5000;
+const reportWarnEvery = 30_000;
 
 export interface Place {
   fence: string;
@@ -31,6 +33,8 @@ interface Entry {
   /** The JSON of a large result. The cluster deletes an upload that is not claimed within an hour. */
   large?: string;
   uploads: number;
+  /** When a new link first began with a large report. */
+  resentSince?: number;
   /** Set if the application wants to know of the acknowledgment. */
   ticket: Ticket | undefined;
   state: "unsent" | "sent" | "deferred" | "oversized" | "uploading";
@@ -51,7 +55,7 @@ export class Outbox {
   #unsent: Entry[] = [];
   /** The sizes of the reports that were set aside, until they are answered. */
   readonly #oversized = new Map<Entry, number>();
-  #nextOversizedWarning = 0;
+  #nextReportWarning = 0;
   readonly #logs = new Map<string, Log>();
   #logSize = 0;
   readonly #progress = new Map<string, Progress>();
@@ -122,8 +126,25 @@ export class Outbox {
   resend(all: boolean): void {
     for (const entry of this.#entries.values()) {
       if (entry.state === "deferred" || (all && entry.state === "sent")) this.#queue(entry);
+      if (all) this.#noteResent(entry);
     }
     this.#retryOversized();
+  }
+
+  /** Warns of a large report that outlives its links, although the leader is within reach. */
+  #noteResent(entry: Entry): void {
+    if (sizeOfOutcome(entry.report) < largeReport || this.#oversized.has(entry)) return;
+    entry.resentSince ??= now();
+    if (now() - entry.resentSince < reportWarnAfter) return;
+    const advice = "on a slow link, lower the worker's concurrency, or return smaller results";
+    this.#warnOfReport(`the upload of the result of job ${entry.job} keeps timing out, and is retried: ${advice}`);
+  }
+
+  /** Without a warning, the report's job would seem to hang in its task. */
+  #warnOfReport(warning: string): void {
+    if (now() < this.#nextReportWarning) return;
+    this.#nextReportWarning = now() + reportWarnEvery;
+    this.post(["warn", warning]);
   }
 
   /**
@@ -136,10 +157,8 @@ export class Outbox {
     entry.state = "oversized";
     entry.log = undefined; // it went ahead of the report
     this.#oversized.set(entry, sizeOfOutcome(entry.report));
-    if (now() < this.#nextOversizedWarning) return;
-    this.#nextOversizedWarning = now() + oversizedWarnEvery;
     const advice = "raise the proxy's limit, such as nginx's client_max_body_size";
-    this.post(["warn", `a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`]);
+    this.#warnOfReport(`a proxy rejects the result of job ${entry.job} as too large; still retrying: ${advice}`);
   }
 
   #retryOversized(): void {
