@@ -82,7 +82,7 @@ func TestWorker_UploadsAResultOnASlowLink(t *testing.T) {
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{}, large)
 		const perChunk = 45 * time.Second // longer than the default timeout of a call
-		l.node.probeTime = perChunk / 8
+		l.node.probeTime = perChunk / 2
 		var tries atomic.Int64
 		l.node.transfer = func() error {
 			if tries.Add(1) > 20 {

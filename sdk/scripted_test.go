@@ -49,7 +49,9 @@ type (
 	workStream   = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
 )
 
-func (s *scripted) ClusterStatus(ctx context.Context, r *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+func (s *scripted) ClusterStatus(
+	ctx context.Context, r *connect.Request[apiv1.ClusterStatusRequest],
+) (*connect.Response[apiv1.ClusterStatusResponse], error) {
 	if isProbe := len(r.Msg.ProtoReflect().GetUnknown()) > 0; isProbe {
 		select {
 		case <-time.After(s.probeTime):

@@ -651,7 +651,7 @@ internal sealed class Connection : IDisposable
         var (allowanceMs, abandoned) = isResult ? uplink.Begin(size) : default;
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancel, abandoned);
         limit.CancelAfter(Uplink.TimeoutMs(size, allowanceMs));
-        using var probing = allowanceMs > 0 ? uplink.KeepProbing() : null;
+        using var probing = allowanceMs > 0 ? uplink.KeepProbing(size) : null;
         using var request = new HttpRequestMessage(body is null ? HttpMethod.Get : HttpMethod.Post, url);
         var type = url.EndsWith(ValueStream.Path, StringComparison.Ordinal) ? ValueStream.MediaType : JsonType;
         if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new(type) } };
@@ -790,22 +790,22 @@ internal sealed class RetryPace
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
 // and its job could time out and run again. So only a probe can grant that time: a padded request that
-// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that the
-// link is fast.
+// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that it
+// should have passed.
 internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>> sendProbe)
 {
     private const int LargeRequest = 32 << 10;
     private const int SlowAfterMs = 10_000; // outlasts a failover
     private const int SlowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
     private const int MaxAllowanceMs = 120_000; // a node waits no longer for the body of a request
-    private const int QuickTryMs = 250; // ends the allowance
-    private const int SlowTryMs = 2000; // renews it
+    private const int SlowTryMs = 2000; // a quicker try ends the allowance, and a slower one renews it
     private const int AllowanceLastsMs = 60_000;
     private const int Headroom = 4; // an allowance is this many times what a request has needed
     private const int SlowProbeMs = 3000; // longer than the round trips of a new connection to a distant node
     private const int ProbeTimeoutMs = 60_000;
     private const int ProbePauseMs = 5000;
     private const int ProbeTickMs = 1000; // at which a long try checks whether a probe is due
+    private const int LostAfter = 2; // times what the try needs at the speed of a probe
     // The first size passes a full link soon, and the last is below the usual body limit.
     private static readonly int[] ProbeSizes = [LargeRequest, 128 << 10, 512 << 10];
     private readonly Lock guard = new();
@@ -814,7 +814,9 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     private int stalledSize;
     private int allowanceMs; // 0 unless a probe has granted it
     private long slowUntil = long.MinValue;
-    private long nextProbe = long.MinValue;
+    private long nextProbe = long.MinValue; // in a stall
+    private long probeSent = long.MinValue; // the latest one during a long try
+    private (long Began, long Took) latestProbe = (long.MinValue, 0); // the latest of those that was answered
     private CancellationTokenSource longTries = new();
 
     private bool IsStalled => timeouts >= SlowAfterTimeouts;
@@ -831,21 +833,43 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
         }
     }
 
-    // Probes the link during a long try, until the timer is disposed.
-    internal Timer KeepProbing() => new(_ => _ = EndAllowanceIfFastAsync(), null, ProbeTickMs, ProbeTickMs);
-
-    // Sends a probe if one is due. An earlier one may still be waiting, because it can be lost with the try.
-    internal async Task EndAllowanceIfFastAsync()
+    // Probes the link during a long try, and ends the allowance if the try is lost, until the timer is disposed.
+    internal Timer KeepProbing(int size)
     {
+        var began = clock();
+        var deadline = long.MaxValue;
+        void Tick(object? state)
+        {
+            _ = ProbeIfDueAsync();
+            lock (guard)
+            {
+                deadline = Math.Min(deadline, DeadlineOf(size, began));
+                if (clock() >= Math.Max(deadline, began + TimeoutMs(size, allowanceMs: 0))) EndAllowance();
+            }
+        }
+        return new(Tick, null, ProbeTickMs, ProbeTickMs);
+    }
+
+    // Returns when a try ends unless it is lost. Only a probe that began after the try can tell.
+    private long DeadlineOf(int size, long tryBegan)
+    {
+        var (began, took) = latestProbe;
+        return began > tryBegan ? began + LostAfter * took * size / LargeRequest : long.MaxValue;
+    }
+
+    // An earlier probe may still be waiting, because it can be lost with the try.
+    private async Task ProbeIfDueAsync()
+    {
+        var began = clock();
         lock (guard)
         {
-            if (clock() < nextProbe) return;
-            nextProbe = clock() + ProbePauseMs;
+            if (began < probeSent + latestProbe.Took + ProbePauseMs) return; // slow probes must not pile up
+            probeSent = began;
         }
         if (await ProbeAsync(LargeRequest) is not { } took) return;
         lock (guard)
         {
-            if (Project(LargeRequest, took) < TimeoutMs(stalledSize, allowanceMs: 0)) EndAllowance();
+            if (began >= latestProbe.Began) latestProbe = (began, took);
         }
     }
 
@@ -908,7 +932,7 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     {
         var took = clock() - began;
         var projected = Project(size, took);
-        if (projected < (IsStalled ? SlowTryMs : QuickTryMs)) EndAllowance();
+        if (projected < SlowTryMs) EndAllowance();
         else if (timeouts > 0 && size < stalledSize / 2) return; // it says little about much larger requests
         else if (took > SlowTryMs && began < slowUntil) Allow(projected, allowanceMs);
         timeouts = 0;

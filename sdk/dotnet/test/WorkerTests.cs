@@ -234,13 +234,13 @@ internal static class WorkerTests
         });
         for (var i = 0; i < 8; i++) uplink.Note(Size, began: 0, timedOut: true);
         var abandoned = uplink.Begin(Size).Abandoned;
-        now += 5000; // the next probe is due
-        await uplink.EndAllowanceIfFastAsync();
-        Check.Equal(false, abandoned.IsCancellationRequested);
-        probeMs = 100;
-        now += 5000;
-        using var probing = uplink.KeepProbing();
-        await Task.Delay(30_000, abandoned).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        probeMs = 700; // the round trips to a distant node
+        using var probing = uplink.KeepProbing(Size);
+        for (var i = 0; i < 300 && !abandoned.IsCancellationRequested; i++)
+        {
+            now += 1000;
+            await Task.Delay(100);
+        }
         Check.Equal(true, abandoned.IsCancellationRequested);
     }
 

@@ -175,7 +175,7 @@ func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, si
 		stop := timeout.AfterFunc(wait+limit, cancel)
 		stopWatching := context.AfterFunc(worthwhile, cancel)
 		if allowance >= slowAfter {
-			go r.probeDuring(try, base)
+			go r.probeDuring(try, base, size)
 		}
 		err := request(try, wait)
 		timedOut := !stop() && err != nil

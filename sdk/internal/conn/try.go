@@ -45,7 +45,7 @@ func (r *Router) Try(
 		defer context.AfterFunc(worthwhile, cancel)()
 	}
 	if allowance >= slowAfter {
-		go r.probeDuring(try, base)
+		go r.probeDuring(try, base, resultBytes)
 	}
 	defer r.probeLeader(try, base, probeAfter, cancel)()
 	err := f(try)

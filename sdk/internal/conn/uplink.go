@@ -12,7 +12,7 @@ import (
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's
 // recovery, and its task could time out and run again. So only a probe can grant that time, and a
-// long try is abandoned if a probe or another try shows that the link is fast.
+// long try is abandoned if a probe or another try shows that it should have passed.
 const (
 	largeRequest = 32 << 10
 	// A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
@@ -21,10 +21,9 @@ const (
 	// All reports wait behind a worker's message, and the cluster repeats a task that is not
 	// reported 20 s after its timeout.
 	maxMessageAllowance = 15 * time.Second
-	// A quick try ends the allowance, and a slow one renews it.
-	quickTry, slowTry = 250 * time.Millisecond, 2 * time.Second
-	allowanceLasts    = time.Minute
-	headroom          = 4 // an allowance is this many times what a request has needed
+	slowTry             = 2 * time.Second // a quicker try ends the allowance, and a slower one renews it
+	allowanceLasts      = time.Minute
+	headroom            = 4 // an allowance is this many times what a request has needed
 )
 
 // uplink is what a worker has learned about the time that its large requests need.
@@ -35,7 +34,10 @@ type uplink struct {
 	stalledSize  int
 	allowance    time.Duration // 0 unless a probe has granted it
 	slowUntil    time.Time
-	nextProbe    time.Time
+	nextProbe    time.Time // in a stall
+	probeSent    time.Time // the latest one during a long try
+	probeBegan   time.Time // of the latest that was answered
+	probeTook    time.Duration
 	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc
 }
@@ -106,8 +108,8 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 func (u *uplink) noteAnswer(size int, began time.Time) {
 	took := time.Since(began)
 	projected := u.project(size, took)
-	switch stalled := u.timeouts >= slowAfterTimeouts; {
-	case projected < quickTry, stalled && projected < slowTry:
+	switch {
+	case projected < slowTry:
 		u.endAllowance()
 	case u.timeouts > 0 && size < u.stalledSize/2:
 		return // it says little about much larger requests

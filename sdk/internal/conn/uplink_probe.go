@@ -3,6 +3,7 @@ package conn
 import (
 	"context"
 	"crypto/rand"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -12,12 +13,13 @@ import (
 
 // A probe tells a slow link from a route that loses large requests. It is a padded request that
 // changes nothing. In a stall, only a late answer to a probe grants an allowance. During long
-// tries, a quick answer ends the allowance: a try that is still waiting then has been lost.
+// tries, probes say how long a request needs: a try that waits much longer has been lost.
 const (
 	slowProbe    = 3 * time.Second // longer than the round trips of a new connection to a distant node
 	probeTimeout = time.Minute
 	probePause   = 5 * time.Second
 	probeTick    = time.Second // at which a long try checks whether a probe is due
+	lostAfter    = 2           // times what the try needs at the speed of a probe
 )
 
 // The first size passes a full link soon, and the last is below the usual body limit.
@@ -53,15 +55,18 @@ func (r *Router) probeStall(base string, stalledSize int) {
 	}
 }
 
-// probeDuring probes the link until a long try ends. It does not wait for a probe's answer, because
-// a probe can be lost with the try.
-func (r *Router) probeDuring(try context.Context, base string) {
+// probeDuring probes the link until a long try of about size bytes ends, and ends the allowance if
+// the try is lost. It does not wait for a probe's answer, because a probe can be lost with the try.
+func (r *Router) probeDuring(try context.Context, base string, size int) {
 	probe := func() {
-		if took, err := r.probeUplink(base, largeRequest); err == nil {
-			r.uplink.endAllowanceIfFast(took)
+		began := time.Now()
+		if _, err := r.probeUplink(base, largeRequest); err == nil {
+			r.uplink.noteProbe(began)
 		}
 	}
-	for {
+	began := time.Now()
+	needs := time.Duration(math.MaxInt64)
+	for time.Since(began) < max(needs, TryTimeout) {
 		select {
 		case <-try.Done():
 			return
@@ -70,7 +75,11 @@ func (r *Router) probeDuring(try context.Context, base string) {
 		if r.uplink.takeProbeTurn() {
 			go probe()
 		}
+		needs = min(needs, r.uplink.needsAtMost(size, began))
 	}
+	r.uplink.mu.Lock()
+	defer r.uplink.mu.Unlock()
+	r.uplink.endAllowance()
 }
 
 // probeUplink sends one probe, and returns its duration.
@@ -111,15 +120,14 @@ func (u *uplink) endStallProbes() {
 	u.nextProbe = time.Now().Add(probePause)
 }
 
-// takeProbeTurn lets all long tries share one pace of probes.
+// takeProbeTurn lets all long tries share one pace of probes. Slow probes must not pile up.
 func (u *uplink) takeProbeTurn() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	now := time.Now()
-	if now.Before(u.nextProbe) {
+	if time.Since(u.probeSent) < u.probeTook+probePause {
 		return false
 	}
-	u.nextProbe = now.Add(probePause)
+	u.probeSent = time.Now()
 	return true
 }
 
@@ -137,12 +145,24 @@ func (u *uplink) grant(size int, took time.Duration) {
 	}
 }
 
-// endAllowanceIfFast is told the duration of the smallest probe. The link is fast if the usual
-// timeout is enough.
-func (u *uplink) endAllowanceIfFast(took time.Duration) {
+// noteProbe records that the smallest probe has just been answered.
+func (u *uplink) noteProbe(began time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.project(largeRequest, took) < TryTimeout {
-		u.endAllowance()
+	if began.Before(u.probeBegan) {
+		return
 	}
+	u.probeBegan = began
+	u.probeTook = time.Since(began)
+}
+
+// needsAtMost returns how long a try can take unless it is lost. Only a probe that began after the
+// try can tell.
+func (u *uplink) needsAtMost(size int, began time.Time) time.Duration {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.probeBegan.After(began) {
+		return math.MaxInt64
+	}
+	return u.probeBegan.Sub(began) + lostAfter*u.probeTook*time.Duration(size)/largeRequest
 }

@@ -30,7 +30,7 @@ func probingRouter(t *testing.T, send func(ctx context.Context, size int) error)
 
 // slowRouter returns a router whose link is too slow for all but the smallest probe.
 func slowRouter(t *testing.T) *Router {
-	const bytesPerSecond = 32 << 10
+	const bytesPerSecond = 14 << 10
 	return probingRouter(t, func(ctx context.Context, size int) error {
 		return upload(ctx, time.Duration(size)*time.Second/bytesPerSecond)
 	})
@@ -76,6 +76,7 @@ func TestSendWork_GivesLargeMessagesTimeWhileTheLinkIsSlow(t *testing.T) {
 func TestSendWork_ALostMessageHoldsUpLaterReportsOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		router := slowRouter(t)
+		defer time.Sleep(time.Second) // the timers of the tries must end
 		recovery := time.Now().Add(70 * time.Second)
 		send := func(ctx context.Context) error {
 			if time.Now().Before(recovery) {
@@ -115,7 +116,7 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 		if got, _ := link.begin(size); got != 0 {
 			t.Errorf("while small requests time out too, the allowance is %v", got)
 		}
-		for range slowAfterTimeouts + 1 { // one more, during which the probe ends
+		for range slowAfterTimeouts + 2 { // two more, during which the probes end
 			try(size, TryTimeout, true)
 			try(size/4, time.Second, false)
 		}
@@ -164,42 +165,55 @@ func TestUplink_LostRequestsGetNoLongTry(t *testing.T) {
 	}
 }
 
-// A long try is lost, and no other result is there to show that the link has become fast.
+// A long try is lost, and no other result is there to show that the link has become fast. The node is
+// distant, so the probe's duration is all round trips.
 func TestUplink_AQuickProbeAbandonsALostLongTry(t *testing.T) {
-	const size = 200 << 10
-	senders := map[string]func(*Router, context.Context, func(context.Context) error) error{
-		"upload": func(router *Router, ctx context.Context, send func(context.Context) error) error {
-			return router.Try(ctx, "http://proxy", 0, TryTimeout, size, send)
-		},
-		"message": func(router *Router, ctx context.Context, send func(context.Context) error) error {
-			return router.SendWork(ctx, "http://proxy", size, send)
-		},
-	}
-	for name, sendResult := range senders {
-		synctest.Test(t, func(t *testing.T) {
-			defer time.Sleep(probeTimeout) // the tries and the probes must end
-			var isFast atomic.Bool
-			router := probingRouter(t, func(ctx context.Context, _ int) error {
-				if isFast.Load() {
-					return nil
-				}
-				return upload(ctx, 4*time.Second)
-			})
-			sendWork(t, router, size, 14*time.Second)
-			send := func(ctx context.Context) error {
-				if isFast.Swap(true) {
-					return nil
-				}
-				return upload(ctx, time.Hour)
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(probeTimeout) // the tries and the probes must end
+		const size = 256 << 10
+		var isFast atomic.Bool
+		router := probingRouter(t, func(ctx context.Context, _ int) error {
+			if isFast.Load() {
+				return upload(ctx, 700*time.Millisecond)
 			}
-			began := time.Now()
-			for sendResult(router, t.Context(), send) != nil {
-			}
-			if took := time.Since(began); took > probePause+time.Second {
-				t.Errorf("the %s passes %v after the link has become fast", name, took)
-			}
+			return upload(ctx, 4*time.Second)
 		})
-	}
+		sendWork(t, router, size, 14*time.Second)
+		send := func(ctx context.Context) error {
+			if isFast.Swap(true) {
+				return nil
+			}
+			return upload(ctx, time.Hour)
+		}
+		began := time.Now()
+		for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send) != nil {
+		}
+		if took := time.Since(began); took > 20*time.Second {
+			t.Errorf("the upload passes %v after the link has become fast", took)
+		}
+	})
+}
+
+func TestUplink_SlowProbesDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(probeTimeout) // the tries and the probes must end
+		const size, needs, probeNeeds = 256 << 10, 100 * time.Second, 15 * time.Second
+		var probes atomic.Int64
+		router := probingRouter(t, func(ctx context.Context, _ int) error {
+			probes.Add(1)
+			return upload(ctx, probeNeeds)
+		})
+		send := func(ctx context.Context) error { return upload(ctx, needs) }
+		for router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send) != nil {
+		}
+		probes.Store(0)
+		if err := router.Try(t.Context(), "http://proxy", 0, TryTimeout, size, send); err != nil {
+			t.Fatal(err)
+		}
+		if got := probes.Load(); got > int64(needs/probeNeeds) {
+			t.Errorf("one upload has cost %d probes", got)
+		}
+	})
 }
 
 func TestUplink_AQuickAnswerAbandonsTheLongTries(t *testing.T) {
@@ -209,7 +223,7 @@ func TestUplink_AQuickAnswerAbandonsTheLongTries(t *testing.T) {
 		defer time.Sleep(time.Second) // the timers of the tries must end
 		sendWork(t, router, size, 14*time.Second)
 		_, worthwhile := router.uplink.begin(size)
-		sendWork(t, router, size, time.Millisecond)
+		sendWork(t, router, size, time.Second) // the node is distant
 		if worthwhile.Err() == nil {
 			t.Error("a long try goes on although the link is fast")
 		}

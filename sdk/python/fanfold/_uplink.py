@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import math
+import mmap
 import os
 import socket
+import struct
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -14,13 +16,13 @@ _LARGE_REQUEST = 32 << 10
 # A failover is shorter, and a proxy hardly chooses one frozen node so often in a row.
 _SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
 _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
-# A quick try ends the allowance, and a slow one renews it.
-_QUICK_TRY, _SLOW_TRY = 0.25, 2.0
+_SLOW_TRY = 2.0  # a quicker try ends the allowance, and a slower one renews it
 _ALLOWANCE_LASTS = 60.0
 _HEADROOM = 4  # an allowance is this many times what a request has needed
 _SLOW_PROBE = 3.0  # longer than the round trips of a new connection to a distant node
 _PROBE_TIMEOUT, _PROBE_PAUSE = 60.0, 5.0
-_PROBE_TICK = 1.0  # at which a long try checks whether a probe is due
+_PROBE_TICK = 0.25  # at which a long try checks whether a probe is due, and whether it is lost
+_LOST_AFTER = 2  # times what the try needs at the speed of a probe
 # The first size passes a full link soon, and the last is below the usual body limit.
 _PROBE_SIZES = (_LARGE_REQUEST, 128 << 10, 512 << 10)
 _WHITESPACE = b" \t\r\n" * 64  # one for each byte value
@@ -29,6 +31,41 @@ _WHITESPACE = b" \t\r\n" * 64  # one for each byte value
 def _in_background(run: Callable[[], None]) -> None:
     with contextlib.suppress(RuntimeError):  # no thread can start at the interpreter's exit
         threading.Thread(target=run, name="fanfold-probe", daemon=True).start()
+
+
+class _Probes:
+    """The pace of the probes during long tries, and the latest answer."""
+
+    _STATE = struct.Struct("ddd")  # when one was last sent; the answered one's start and duration
+
+    def __init__(self) -> None:
+        self._state: bytearray | mmap.mmap = bytearray(self._STATE.pack(-math.inf, -math.inf, 0))
+
+    def share_with_forks(self) -> None:
+        page = mmap.mmap(-1, self._STATE.size)
+        page.write(self._state)
+        self._state = page
+
+    def take_turn(self) -> bool:
+        sent, began, took = self._STATE.unpack(self._state)
+        now = time.monotonic()
+        if now < sent + took + _PROBE_PAUSE:  # slow probes must not pile up
+            return False
+        self._note(now, began, took)
+        return True
+
+    def note_answer(self, began: float) -> None:
+        sent, latest, _ = self._STATE.unpack(self._state)
+        if began >= latest:
+            self._note(sent, began, time.monotonic() - began)
+
+    def deadline_of(self, size: int, try_began: float) -> float:
+        """When a try ends unless it is lost. Only a probe that began after the try can tell."""
+        _, began, took = self._STATE.unpack(self._state)
+        return began + _LOST_AFTER * took * size / _LARGE_REQUEST if began > try_began else math.inf
+
+    def _note(self, sent: float, began: float, took: float) -> None:
+        self._state[:] = self._STATE.pack(sent, began, took)  # pack_into would first write zeros
 
 
 class Uplink:
@@ -41,7 +78,7 @@ class Uplink:
     Such a stall can also mean that requests are being lost. A long try would then miss the route's
     recovery, and its task could time out and run again. So only a probe can grant that time: a
     padded request that changes nothing must get a late answer. A long try is abandoned if a probe
-    or another try shows that the link is fast.
+    or another try shows that it should have passed.
     """
 
     def __init__(self, full_try: float, send_probe: Callable[[bytes, float], bool]) -> None:
@@ -54,8 +91,13 @@ class Uplink:
         self._stalled_size = 0
         self._allowance = 0.0  # unless a probe has granted it
         self._slow_until = -math.inf
-        self._probe_due = -math.inf
-        self._long_tries: set[socket.socket] = set()
+        self._stall_probes_due = -math.inf
+        self._allowance_ended = -math.inf
+        self._probes = _Probes()
+
+    def share_with_forks(self) -> None:
+        """Keeps the processes of a pool from multiplying the probes."""
+        self._probes.share_with_forks()
 
     def allowance(self, size: int) -> float:
         """The least timeout for a try of that many bytes."""
@@ -66,13 +108,14 @@ class Uplink:
         # Short tries would only fill the link further.
         return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
 
-    def watch(self, size: int, sock: socket.socket | None) -> None:
-        """Lets a try be abandoned until `unwatch`, if its timeout is an allowance."""
-        if size >= _LARGE_REQUEST and sock and (sock.gettimeout() or 0) >= _SLOW_AFTER:
-            self._long_tries.add(sock)
-
-    def unwatch(self, sock: socket.socket) -> None:
-        self._long_tries.discard(sock)
+    def watch(self, size: int, sock: socket.socket | None) -> Callable[[], None] | None:
+        """If a try has an allowance, lets it be abandoned until the result is called."""
+        if self.allowance(size) < _SLOW_AFTER or not sock or (sock.gettimeout() or 0) < _SLOW_AFTER:
+            return None
+        ended = threading.Event()
+        began = time.monotonic()
+        _in_background(lambda: self._abandon_if_lost(size, sock, began, ended))
+        return ended.set
 
     def is_too_slow_for(self, size: int) -> bool:
         return size >= _LARGE_REQUEST and self.is_slow()
@@ -85,15 +128,12 @@ class Uplink:
         """Learns from a try of that many bytes."""
         began = time.monotonic()
         timed_out = False
-        ended = self._probe_during_try() if self.allowance(size) >= _SLOW_AFTER else None
         try:
             yield
         except Exception as e:
             timed_out = isinstance(e.__cause__, socket.timeout)
             raise
         finally:
-            if ended:
-                ended.set()
             if size >= _LARGE_REQUEST:
                 note = self._note_timeout if timed_out else self._note_answer
                 note(size, began)
@@ -117,8 +157,8 @@ class Uplink:
         stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
         if was_slow or (stalled and age >= _SLOW_AFTER):
             self._slow_until = now + _ALLOWANCE_LASTS
-        if stalled and not self._allowance and now >= self._probe_due:
-            self._probe_due = now + _PROBE_TIMEOUT
+        if stalled and not self._allowance and now >= self._stall_probes_due:
+            self._stall_probes_due = now + _PROBE_TIMEOUT
             _in_background(self._probe_stall)
 
     def _probe_stall(self) -> None:
@@ -130,25 +170,28 @@ class Uplink:
             if took >= _SLOW_PROBE:
                 self._grant(self._project(size, took))
                 break
-        self._probe_due = time.monotonic() + _PROBE_PAUSE
+        self._stall_probes_due = time.monotonic() + _PROBE_PAUSE
 
-    def _probe_during_try(self) -> threading.Event:
-        """Probes the link until the returned event is set."""
-        ended = threading.Event()
+    def _abandon_if_lost(
+        self, size: int, sock: socket.socket, began: float, ended: threading.Event
+    ) -> None:
+        deadline = math.inf
+        while self._allowance_ended <= began:
+            if ended.wait(_PROBE_TICK):
+                return
+            if self._probes.take_turn():
+                _in_background(self._probe_beside_try)  # a probe can be lost with the try
+            deadline = min(deadline, self._probes.deadline_of(size, began))
+            if time.monotonic() >= max(deadline, began + self._full_try):
+                self._end_allowance()
+        with contextlib.suppress(OSError):  # it has just been closed
+            # SSLSocket's own method would drop its encryption while another thread writes.
+            socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
-        def keep_probing() -> None:
-            while not ended.wait(_PROBE_TICK):
-                if time.monotonic() >= self._probe_due:
-                    self._probe_due = time.monotonic() + _PROBE_PAUSE
-                    _in_background(self._end_allowance_if_fast)  # a probe can be lost with the try
-
-        _in_background(keep_probing)
-        return ended
-
-    def _end_allowance_if_fast(self) -> None:
-        took = self._probe(_LARGE_REQUEST)
-        if took is not None and self._project(_LARGE_REQUEST, took) < self._full_try:
-            self._end_allowance()
+    def _probe_beside_try(self) -> None:
+        began = time.monotonic()
+        if self._probe(_LARGE_REQUEST) is not None:
+            self._probes.note_answer(began)
 
     def _probe(self, size: int) -> float | None:
         """Returns the duration of one probe, or None if no node has answered it."""
@@ -166,8 +209,7 @@ class Uplink:
     def _note_answer(self, size: int, began: float) -> None:
         now = time.monotonic()
         projected = self._project(size, now - began)
-        stalled = self._timeouts >= _SLOW_AFTER_TIMEOUTS
-        if projected < (_SLOW_TRY if stalled else _QUICK_TRY):
+        if projected < _SLOW_TRY:
             self._end_allowance()
         elif self._timeouts and size < self._stalled_size / 2:
             return  # it says little about much larger requests
@@ -182,7 +224,4 @@ class Uplink:
 
     def _end_allowance(self) -> None:
         self._slow_until = -math.inf
-        for sock in self._long_tries.copy():
-            with contextlib.suppress(OSError):  # it has just been closed
-                # SSLSocket's own method would drop its encryption while another thread writes.
-                socket.socket.shutdown(sock, socket.SHUT_RDWR)
+        self._allowance_ended = time.monotonic()

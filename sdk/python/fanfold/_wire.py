@@ -399,8 +399,7 @@ class Nodes:
         """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
         began = time.monotonic()
-        sock = conn.sock
-        self.uplink.watch(len(body), sock)
+        unwatch = self.uplink.watch(len(body), conn.sock)
         try:
             conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
@@ -413,7 +412,8 @@ class Nodes:
                 self.uplink.timed_out(len(body), began)
             raise Lost(e, True) from e
         finally:
-            self.uplink.unwatch(sock)
+            if unwatch:
+                unwatch()
         if len(answer) > _ANSWER_MAX:
             conn.close()
             raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))

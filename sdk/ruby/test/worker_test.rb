@@ -340,11 +340,13 @@ class WorkerTest < FanfoldTest
   end
 
   def test_a_quick_probe_abandons_a_lost_long_try
-    uplink = Fanfold.const_get(:Uplink).new { nil }
-    uplink.send(:allow, 30, 120)
-    error = assert_raises(Fanfold::Error) { uplink.measure(300_000) { |wait| sleep(wait) } }
-    assert_equal "OUTCOME_UNKNOWN", error.code
-    assert_equal 0, uplink.measure(300_000) { |wait| wait }
+    now = 0
+    uplink = Fanfold.const_get(:Uplink).new { now += 0.7 } # the round trips to a distant node
+    lost = ->(_wait) { 2000.times { now += 1 if sleep(0.01) } }
+    Fanfold.stub(:now, -> { now }) do
+      uplink.send(:allow, 30, 120)
+      assert_equal "OUTCOME_UNKNOWN", assert_raises(Fanfold::Error) { uplink.measure(300_000, &lost) }.code
+    end
   end
 
   def test_lost_requests_get_no_long_try

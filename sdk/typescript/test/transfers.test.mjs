@@ -128,7 +128,10 @@ test("a quick probe abandons a lost long try", async (t) => {
   };
   await probeAt(50, 3);
   assert.equal(abandoned.aborted, false);
-  await probeAt(60, 0.1);
+  await probeAt(60, 0.9); // the round trips to a distant node
+  await probeAt(62, 0.9);
+  assert.equal(abandoned.aborted, false);
+  await probeAt(72, 0.9);
   assert.equal(abandoned.aborted, true);
 });
 

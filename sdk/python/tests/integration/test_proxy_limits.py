@@ -361,15 +361,25 @@ def test_lost_requests_get_no_long_try(monkeypatch, probe_seconds, is_answered):
 
 def test_a_quick_probe_abandons_a_lost_long_try(monkeypatch):
     uplink, clock = stall(monkeypatch, probe_seconds=3, is_answered=True)
-    monkeypatch.setattr(_uplink, "_PROBE_TICK", 0.01)
-    clock.probe_seconds = 0
-    clock.now += 5  # the next probe is due
+    clock.probe_seconds = 0.7  # the round trips to a distant node
+    began = clock.now
     waiting, silent = socket.socketpair()
     with waiting, silent:
         waiting.settimeout(20)
         uplink.watch(CHUNKED, waiting)
-        with uplink.measure(CHUNKED):
-            assert waiting.recv(1) == b""
+        while not select.select([waiting], [], [], 0.01)[0]:
+            clock.now += 1
+            assert clock.now < began + 2000
+    assert uplink.allowance(CHUNKED) == 5
+
+
+def test_the_processes_of_a_pool_share_one_pace_of_probes():
+    probes = _uplink._Probes()
+    probes.share_with_forks()
+    if (child := os.fork()) == 0:
+        os._exit(0 if probes.take_turn() else 1)
+    assert os.waitpid(child, 0)[1] == 0
+    assert not probes.take_turn()
 
 
 def test_a_quick_answer_in_a_stall_abandons_the_long_tries(monkeypatch):

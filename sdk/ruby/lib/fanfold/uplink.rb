@@ -8,21 +8,21 @@ module Fanfold
   #
   # Such a stall can also mean that requests are being lost. A long try would then miss the route's
   # recovery, and its job could time out and run again. So only a probe can grant that time: a padded
-  # request that changes nothing must get a late answer. A long try is abandoned if a later probe shows
-  # that the link is fast.
+  # request that changes nothing must get a late answer. A long try is abandoned if a probe or another
+  # try shows that it should have passed.
   class Uplink
     LARGE_REQUEST = 32 << 10
     SLOW_AFTER = 10 # outlasts a failover
     SLOW_AFTER_TIMEOUTS = 8 # a proxy hardly chooses one frozen node so often in a row
     MAX_ALLOWANCE = 120 # a node waits no longer for the body of a request
-    QUICK_TRY = 0.25 # ends the allowance
-    SLOW_TRY = 2 # renews it
+    SLOW_TRY = 2 # a quicker try ends the allowance, and a slower one renews it
     ALLOWANCE_LASTS = 60
     HEADROOM = 4 # an allowance is this many times what a request has needed
     SLOW_PROBE = 3 # longer than the round trips of a new connection to a distant node
     PROBE_TIMEOUT = 60
     PROBE_PAUSE = 5
-    PROBE_TICK = 0.25 # at which a long try checks whether a probe is due, or was quick
+    PROBE_TICK = 0.25 # at which a long try checks whether a probe is due, and whether it is lost
+    LOST_AFTER = 2 # times what the try needs at the speed of a probe
     # The first size passes a full link soon, and the last is below the usual body limit.
     PROBE_SIZES = [LARGE_REQUEST, 128 << 10, 512 << 10].freeze
     WHITESPACE = " \t\r\n".bytes.freeze
@@ -36,7 +36,8 @@ module Fanfold
       @timeouts = 0 # in a row
       @stalled_since = @stalled_bytes = 0 # of the first of them
       @allowance = 0 # unless a probe has granted it
-      @slow_until = @next_probe = @found_fast_at = -Float::INFINITY
+      @slow_until = @next_probe = @probe_sent = @allowance_ended = -Float::INFINITY
+      @latest_probe = [-Float::INFINITY, 0] # during a long try: when it began, and what it took
     end
 
     # Yields the seconds to add to the timeout of a try.
@@ -46,7 +47,7 @@ module Fanfold
       began = Fanfold.now
       wait = began > @slow_until ? 0 : @allowance
       begin
-        response = wait.zero? ? yield(0) : probing(began) { yield(wait) }
+        response = wait.zero? ? yield(0) : probing(bytes, began) { yield(wait) }
         response.tap { note_answer(bytes, began) }
       rescue Error => e
         e.cause.is_a?(Timeout::Error) ? note_timeout(bytes, began) : note_answer(bytes, began)
@@ -105,31 +106,48 @@ module Fanfold
     end
 
     # Makes a long try, and probes the link meanwhile. The try has a thread, so that it can be abandoned.
-    def probing(began)
+    def probing(bytes, began)
       try = Thread.new do
         Thread.current.report_on_exception = false # join raises it
         yield
       end
-      until try.join(PROBE_TICK)
-        raise Error.new("OUTCOME_UNKNOWN", "no response, but another request passed") if @found_fast_at > began
-
-        Thread.new { end_allowance_if_fast } if take_probe_turn # a probe can be lost with the try
-      end
+      watch(try, bytes, began)
       try.value
     ensure
       try&.kill
     end
 
-    def take_probe_turn = @lock.synchronize { @next_probe = Fanfold.now + PROBE_PAUSE if Fanfold.now >= @next_probe }
+    def watch(try, bytes, began)
+      deadline = Float::INFINITY
+      until try.join(PROBE_TICK)
+        deadline = [deadline, deadline_of(bytes, began)].min
+        @lock.synchronize { end_allowance } if Fanfold.now >= [deadline, began + Uplink.usual_timeout(bytes)].max
+        raise Error.new("OUTCOME_UNKNOWN", "no response, but another request passed") if @allowance_ended > began
 
-    def end_allowance_if_fast
-      took = probe(LARGE_REQUEST)
-      return unless took && project(LARGE_REQUEST, took) < Uplink.usual_timeout(@stalled_bytes)
-
-      @lock.synchronize do
-        @slow_until = -Float::INFINITY
-        @found_fast_at = Fanfold.now
+        Thread.new { probe_beside_try } if take_probe_turn # a probe can be lost with the try
       end
+    end
+
+    # Returns when a try ends unless it is lost. Only a probe that began after the try can tell.
+    def deadline_of(bytes, try_began)
+      began, took = @latest_probe
+      began > try_began ? began + (LOST_AFTER * took * bytes / LARGE_REQUEST) : Float::INFINITY
+    end
+
+    # Slow probes must not pile up.
+    def take_probe_turn
+      @lock.synchronize { @probe_sent = Fanfold.now if Fanfold.now >= @probe_sent + @latest_probe.last + PROBE_PAUSE }
+    end
+
+    def probe_beside_try
+      began = Fanfold.now
+      took = probe(LARGE_REQUEST)
+      @lock.synchronize { @latest_probe = [began, took] if took && began >= @latest_probe.first }
+    end
+
+    def end_allowance
+      @slow_until = -Float::INFINITY
+      @allowance_ended = Fanfold.now
     end
 
     # Returns the duration of one probe, or nil if no node has answered it.
@@ -147,12 +165,12 @@ module Fanfold
       @lock.synchronize do
         took = Fanfold.now - began
         projected = project(bytes, took)
-        is_fast = projected < (stalled? ? SLOW_TRY : QUICK_TRY)
+        is_fast = projected < SLOW_TRY
         # A slow answer says little about much larger requests.
         next if !is_fast && @timeouts.positive? && bytes < @stalled_bytes / 2
 
         @timeouts = 0
-        @slow_until = -Float::INFINITY if is_fast
+        end_allowance if is_fast
         allow(projected, @allowance) if took > SLOW_TRY && began < @slow_until
       end
     end

@@ -4,8 +4,8 @@
 //
 // Such a stall can also mean that requests are being lost. A long try would then miss the route's recovery,
 // and its task could time out and run again. So only a probe can grant that time: a padded request that
-// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that the
-// link is fast.
+// changes nothing must get a late answer. A long try is abandoned if a probe or another try shows that it
+// should have passed.
 import { randomBytes } from "node:crypto";
 import { now } from "../duration";
 
@@ -13,14 +13,14 @@ const largeRequest = 32 << 10;
 const slowAfter = 10_000; // outlasts a failover
 const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
 const maxAllowance = 120_000; // a node waits no longer for the body of a request
-const quickTry = 250; // ends the allowance
-const slowTry = 2000; // renews it
+const slowTry = 2000; // a quicker try ends the allowance, and a slower one renews it
 const allowanceLasts = 60_000;
 const headroom = 4; // an allowance is this many times what a request has needed
 const slowProbe = 3000; // longer than the round trips of a new connection to a distant node
 const probeTimeout = 60_000;
 const probePause = 5000;
 const probeTick = 1000; // at which a long try checks whether a probe is due
+const lostAfter = 2; // times what the try needs at the speed of a probe
 // The first size passes a full link soon, and the last is below the usual body limit.
 const probeSizes = [largeRequest, 128 << 10, 512 << 10];
 const whitespace = " \t\r\n";
@@ -41,7 +41,12 @@ export class Uplink {
   /** It is 0 unless a probe has granted it. */
   #allowance = 0;
   #slowUntil = -Infinity;
+  /** In a stall. */
   #nextProbe = 0;
+  /** When the latest probe during a long try was sent. */
+  #probeSent = -Infinity;
+  /** The latest of those that was answered. */
+  #latestProbe = { began: -Infinity, took: 0 };
   readonly #longTries = new Set<AbortController>();
 
   /** `fullTry` is the longest timeout without an allowance. */
@@ -53,7 +58,7 @@ export class Uplink {
     const began = now();
     const timeout = Math.max(usual, Math.min(this.#leastTimeout(), most));
     try {
-      const response = await (timeout < slowAfter ? send(timeout) : this.#sendLong(timeout, send));
+      const response = await (timeout < slowAfter ? send(timeout) : this.#sendLong(size, timeout, send));
       this.#noteAnswer(size, began);
       return response;
     } catch (error) {
@@ -79,10 +84,16 @@ export class Uplink {
     return this.#timeouts >= slowAfterTimeouts ? this.fullTry : 0; // short tries would only fill the link further
   }
 
-  async #sendLong<T>(timeout: number, send: Send<T>): Promise<T> {
+  async #sendLong<T>(size: number, timeout: number, send: Send<T>): Promise<T> {
     const controller = new AbortController();
     this.#longTries.add(controller);
-    const probing = setInterval(() => void this.#endAllowanceIfFast(), probeTick);
+    const began = now();
+    let deadline = Infinity;
+    const probing = setInterval(() => {
+      void this.#probeIfDue();
+      deadline = Math.min(deadline, this.#deadlineOf(size, began));
+      if (now() >= Math.max(deadline, began + this.fullTry)) this.#endAllowance();
+    }, probeTick);
     try {
       return await send(timeout, controller.signal);
     } finally {
@@ -115,12 +126,19 @@ export class Uplink {
     this.#nextProbe = now() + probePause;
   }
 
-  /** Sends a probe if one is due. An earlier one may still be waiting, because it can be lost with the try. */
-  async #endAllowanceIfFast(): Promise<void> {
-    if (now() < this.#nextProbe) return;
-    this.#nextProbe = now() + probePause;
+  /** An earlier probe may still be waiting, because it can be lost with the try. */
+  async #probeIfDue(): Promise<void> {
+    const began = now();
+    if (began < this.#probeSent + this.#latestProbe.took + probePause) return; // slow probes must not pile up
+    this.#probeSent = began;
     const took = await this.#probe(largeRequest);
-    if (took !== undefined && this.#project(largeRequest, took) < this.fullTry) this.#endAllowance();
+    if (took !== undefined && began >= this.#latestProbe.began) this.#latestProbe = { began, took };
+  }
+
+  /** When a try ends unless it is lost. Only a probe that began after the try can tell. */
+  #deadlineOf(size: number, tryBegan: number): number {
+    const { began, took } = this.#latestProbe;
+    return began > tryBegan ? began + (lostAfter * took * size) / largeRequest : Infinity;
   }
 
   /** Returns the duration of one probe, unless no node has answered it. */
@@ -150,7 +168,7 @@ export class Uplink {
   #noteAnswer(size: number, began: number): void {
     const took = now() - began;
     const projected = this.#project(size, took);
-    if (projected < (this.#timeouts >= slowAfterTimeouts ? slowTry : quickTry)) {
+    if (projected < slowTry) {
       this.#endAllowance();
     } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {
       return; // it says little about much larger requests
