@@ -805,6 +805,8 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     private const int ProbeTimeoutMs = 60_000;
     private const int ProbePauseMs = 5000;
     private const int ProbeTickMs = 1000; // at which a long try checks whether a probe is due
+    private const int QuickProbeMs = 1000; // its time may be all round trips, so a larger probe tells more
+    private const int ProbeScale = 8; // a probe can stand for a request that is this many times as large
     private const int LostAfter = 2; // times what the try needs at the speed of a probe
     // The first size passes a full link soon, and the last is below the usual body limit.
     private static readonly int[] ProbeSizes = [LargeRequest, 128 << 10, 512 << 10];
@@ -816,7 +818,7 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     private long slowUntil = long.MinValue;
     private long nextProbe = long.MinValue; // in a stall
     private long probeSent = long.MinValue; // the latest one during a long try
-    private (long Began, long Took) latestProbe = (long.MinValue, 0); // the latest of those that was answered
+    private (long Began, long Took, int Size) latestProbe = (long.MinValue, 0, 0); // that was answered
     private CancellationTokenSource longTries = new();
 
     private bool IsStalled => timeouts >= SlowAfterTimeouts;
@@ -840,7 +842,7 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
         var deadline = long.MaxValue;
         void Tick(object? state)
         {
-            _ = ProbeIfDueAsync();
+            _ = ProbeIfDueAsync(size);
             lock (guard)
             {
                 deadline = Math.Min(deadline, DeadlineOf(size, began));
@@ -853,23 +855,22 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     // Returns when a try ends unless it is lost. Only a probe that began after the try can tell.
     private long DeadlineOf(int size, long tryBegan)
     {
-        var (began, took) = latestProbe;
-        return began > tryBegan ? began + LostAfter * took * size / LargeRequest : long.MaxValue;
+        var (began, took, probeSize) = latestProbe;
+        return began > tryBegan ? began + LostAfter * took * size / probeSize : long.MaxValue;
     }
 
     // An earlier probe may still be waiting, because it can be lost with the try.
-    private async Task ProbeIfDueAsync()
+    private async Task ProbeIfDueAsync(int trySize)
     {
-        var began = clock();
         lock (guard)
         {
-            if (began < probeSent + latestProbe.Took + ProbePauseMs) return; // slow probes must not pile up
-            probeSent = began;
+            if (clock() < probeSent + latestProbe.Took + ProbePauseMs) return; // slow probes must not pile up
+            probeSent = clock();
         }
-        if (await ProbeAsync(LargeRequest) is not { } took) return;
-        lock (guard)
+        foreach (var size in ProbeSizes)
         {
-            if (began >= latestProbe.Began) latestProbe = (began, took);
+            var took = await ProbeAsync(size);
+            if (took is null or >= QuickProbeMs || size * ProbeScale >= trySize) return;
         }
     }
 
@@ -915,8 +916,13 @@ internal sealed class Uplink(Func<long> clock, Func<byte[], TimeSpan, Task<bool>
     {
         var padding = Random.Shared.GetItems(" \t\r\n"u8, size); // a tunnel would compress spaces
         var began = clock();
-        var isAnswered = await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs));
-        return isAnswered ? clock() - began : null;
+        if (!await sendProbe(padding, TimeSpan.FromMilliseconds(ProbeTimeoutMs))) return null;
+        var took = clock() - began;
+        lock (guard)
+        {
+            if (began >= latestProbe.Began) latestProbe = (began, took, size);
+        }
+        return took;
     }
 
     private void Grant(int probeSize, long took)

@@ -36,7 +36,7 @@ type uplink struct {
 	slowUntil    time.Time
 	nextProbe    time.Time // in a stall
 	probeSent    time.Time // the latest one during a long try
-	probeBegan   time.Time // of the latest that was answered
+	probeBegan   time.Time // of the latest probe that was answered
 	probeTook    time.Duration
 	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc

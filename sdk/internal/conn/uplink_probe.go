@@ -58,12 +58,6 @@ func (r *Router) probeStall(base string, stalledSize int) {
 // probeDuring probes the link until a long try of about size bytes ends, and ends the allowance if
 // the try is lost. It does not wait for a probe's answer, because a probe can be lost with the try.
 func (r *Router) probeDuring(try context.Context, base string, size int) {
-	probe := func() {
-		began := time.Now()
-		if _, err := r.probeUplink(base, largeRequest); err == nil {
-			r.uplink.noteProbe(began)
-		}
-	}
 	began := time.Now()
 	needs := time.Duration(math.MaxInt64)
 	for time.Since(began) < max(needs, TryTimeout) {
@@ -73,7 +67,7 @@ func (r *Router) probeDuring(try context.Context, base string, size int) {
 		case <-time.After(probeTick):
 		}
 		if r.uplink.takeProbeTurn() {
-			go probe()
+			go r.probeUplink(base, largeRequest)
 		}
 		needs = min(needs, r.uplink.needsAtMost(size, began))
 	}
@@ -89,6 +83,9 @@ func (r *Router) probeUplink(base string, size int) (time.Duration, error) {
 	request := paddedStatusRequest(size)
 	began := time.Now()
 	err := r.cfg.SendProbe(ctx, base, request)
+	if err == nil {
+		r.uplink.noteProbe(began)
+	}
 	return time.Since(began), err
 }
 
@@ -145,7 +142,7 @@ func (u *uplink) grant(size int, took time.Duration) {
 	}
 }
 
-// noteProbe records that the smallest probe has just been answered.
+// noteProbe records that a probe has just been answered.
 func (u *uplink) noteProbe(began time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -24,8 +24,8 @@ _OVERSIZED_WARNING = (
     "such as nginx's client_max_body_size"
 )
 _STALLED_WARNING = (
-    "the upload of the result of job %s keeps timing out, and is retried: on a slow link, lower "
-    "the worker's concurrency, or return smaller results"
+    "the upload of the result of job %s keeps timing out, and is retried: check that every node "
+    "responds; on a slow link, lower the worker's concurrency, or return less"
 )
 
 

@@ -28,7 +28,7 @@ _PROBE_SIZES = (_LARGE_REQUEST, 128 << 10, 512 << 10)
 _WHITESPACE = b" \t\r\n" * 64  # one for each byte value
 
 
-def _in_background(run: Callable[[], None]) -> None:
+def _in_background(run: Callable[[], object]) -> None:
     with contextlib.suppress(RuntimeError):  # no thread can start at the interpreter's exit
         threading.Thread(target=run, name="fanfold-probe", daemon=True).start()
 
@@ -108,13 +108,25 @@ class Uplink:
         # Short tries would only fill the link further.
         return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
 
-    def watch(self, size: int, sock: socket.socket | None) -> Callable[[], None] | None:
-        """If a try has an allowance, lets it be abandoned until the result is called."""
+    def watch(
+        self, size: int, sock: socket.socket | None, is_wanted: Callable[[], bool] | None = None
+    ) -> Callable[[], None] | None:
+        """If a try has an allowance, abandons it once it is lost or unwanted.
+
+        The caller calls the result when the try has ended.
+        """
         if self.allowance(size) < _SLOW_AFTER or not sock or (sock.gettimeout() or 0) < _SLOW_AFTER:
             return None
         ended = threading.Event()
         began = time.monotonic()
-        _in_background(lambda: self._abandon_if_lost(size, sock, began, ended))
+
+        def abandon_if_futile() -> None:
+            if self._becomes_futile(size, began, ended, is_wanted or (lambda: True)):
+                with contextlib.suppress(OSError):  # it has just been closed
+                    # SSLSocket's own method would drop its encryption while another thread writes.
+                    socket.socket.shutdown(sock, socket.SHUT_RDWR)
+
+        _in_background(abandon_if_futile)
         return ended.set
 
     def is_too_slow_for(self, size: int) -> bool:
@@ -172,33 +184,29 @@ class Uplink:
                 break
         self._stall_probes_due = time.monotonic() + _PROBE_PAUSE
 
-    def _abandon_if_lost(
-        self, size: int, sock: socket.socket, began: float, ended: threading.Event
-    ) -> None:
+    def _becomes_futile(
+        self, size: int, began: float, ended: threading.Event, is_wanted: Callable[[], bool]
+    ) -> bool:
+        """Probes the link during a long try. It returns False if the try ends first."""
         deadline = math.inf
-        while self._allowance_ended <= began:
+        while self._allowance_ended <= began and is_wanted():
             if ended.wait(_PROBE_TICK):
-                return
+                return False
             if self._probes.take_turn():
-                _in_background(self._probe_beside_try)  # a probe can be lost with the try
+                _in_background(lambda: self._probe(_LARGE_REQUEST))  # it can be lost with the try
             deadline = min(deadline, self._probes.deadline_of(size, began))
             if time.monotonic() >= max(deadline, began + self._full_try):
                 self._end_allowance()
-        with contextlib.suppress(OSError):  # it has just been closed
-            # SSLSocket's own method would drop its encryption while another thread writes.
-            socket.socket.shutdown(sock, socket.SHUT_RDWR)
-
-    def _probe_beside_try(self) -> None:
-        began = time.monotonic()
-        if self._probe(_LARGE_REQUEST) is not None:
-            self._probes.note_answer(began)
+        return True
 
     def _probe(self, size: int) -> float | None:
         """Returns the duration of one probe, or None if no node has answered it."""
         padding = os.urandom(size).translate(_WHITESPACE)  # a tunnel would compress spaces
         began = time.monotonic()
-        is_answered = self._send_probe(padding, _PROBE_TIMEOUT)
-        return time.monotonic() - began if is_answered else None
+        if not self._send_probe(padding, _PROBE_TIMEOUT):
+            return None
+        self._probes.note_answer(began)
+        return time.monotonic() - began
 
     def _grant(self, needed: float) -> None:
         if self._timeouts < _SLOW_AFTER_TIMEOUTS:

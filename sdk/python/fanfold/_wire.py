@@ -399,7 +399,7 @@ class Nodes:
         """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
         began = time.monotonic()
-        unwatch = self.uplink.watch(len(body), conn.sock)
+        unwatch = self.uplink.watch(len(body), conn.sock, uploading_result.get())
         try:
             conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
@@ -436,14 +436,14 @@ class Nodes:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
         body = json.dumps(message).encode()
         result_wanted = uploading_result.get()
-        # On a slow link no chunk times out, but the rest could hold a canceled task's slot for long.
-        if result_wanted and self.uplink.is_slow() and not result_wanted():
-            raise Unavailable("the job was canceled during the upload of its result")
 
         def attempt(node: str, left: float) -> Any:
             limit = min(left, wait + self.try_timeout())
             if not result_wanted:
                 return json.loads(self.post(node, method, body, limit))
+            # A canceled task that stayed in a slow upload would be taken for one that does not stop.
+            if self.uplink.is_slow() and not result_wanted():
+                raise Unavailable("the job was canceled during the upload of its result")
             limit = max(limit, self.uplink.allowance(len(body)))
             post = functools.partial(self.post, node, method, body, limit)
             with self.uplink.measure(len(body)):

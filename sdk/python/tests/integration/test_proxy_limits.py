@@ -373,6 +373,16 @@ def test_a_quick_probe_abandons_a_lost_long_try(monkeypatch):
     assert uplink.allowance(CHUNKED) == 5
 
 
+def test_a_cancellation_abandons_a_long_try(monkeypatch):
+    uplink, _ = stall(monkeypatch, probe_seconds=3, is_answered=True)
+    waiting, silent = socket.socketpair()
+    with waiting, silent:
+        waiting.settimeout(20)
+        uplink.watch(CHUNKED, waiting, is_wanted=lambda: False)
+        assert waiting.recv(1) == b""
+    assert uplink.allowance(CHUNKED) > 5
+
+
 def test_the_processes_of_a_pool_share_one_pace_of_probes():
     probes = _uplink._Probes()
     probes.share_with_forks()

@@ -25,7 +25,11 @@ module Fanfold
     LOST_AFTER = 2 # times what the try needs at the speed of a probe
     # The first size passes a full link soon, and the last is below the usual body limit.
     PROBE_SIZES = [LARGE_REQUEST, 128 << 10, 512 << 10].freeze
+    QUICK_PROBE = 1 # its time may be all round trips, so a larger probe tells more
+    PROBE_SCALE = 8 # a probe can stand for a request that is this many times as large
     WHITESPACE = " \t\r\n".bytes.freeze
+
+    Probe = Struct.new(:began, :took, :bytes)
 
     def self.usual_timeout(bytes) = 3 + (bytes / 1e6)
 
@@ -37,7 +41,7 @@ module Fanfold
       @stalled_since = @stalled_bytes = 0 # of the first of them
       @allowance = 0 # unless a probe has granted it
       @slow_until = @next_probe = @probe_sent = @allowance_ended = -Float::INFINITY
-      @latest_probe = [-Float::INFINITY, 0] # during a long try: when it began, and what it took
+      @latest_probe = Probe.new(-Float::INFINITY, 0, LARGE_REQUEST) # that was answered
     end
 
     # Yields the seconds to add to the timeout of a try.
@@ -124,25 +128,26 @@ module Fanfold
         @lock.synchronize { end_allowance } if Fanfold.now >= [deadline, began + Uplink.usual_timeout(bytes)].max
         raise Error.new("OUTCOME_UNKNOWN", "no response, but another request passed") if @allowance_ended > began
 
-        Thread.new { probe_beside_try } if take_probe_turn # a probe can be lost with the try
+        Thread.new { probe_beside_try(bytes) } if take_probe_turn # a probe can be lost with the try
       end
     end
 
     # Returns when a try ends unless it is lost. Only a probe that began after the try can tell.
     def deadline_of(bytes, try_began)
-      began, took = @latest_probe
-      began > try_began ? began + (LOST_AFTER * took * bytes / LARGE_REQUEST) : Float::INFINITY
+      probe = @latest_probe
+      probe.began > try_began ? probe.began + (LOST_AFTER * probe.took * bytes / probe.bytes) : Float::INFINITY
     end
 
     # Slow probes must not pile up.
     def take_probe_turn
-      @lock.synchronize { @probe_sent = Fanfold.now if Fanfold.now >= @probe_sent + @latest_probe.last + PROBE_PAUSE }
+      @lock.synchronize { @probe_sent = Fanfold.now if Fanfold.now >= @probe_sent + @latest_probe.took + PROBE_PAUSE }
     end
 
-    def probe_beside_try
-      began = Fanfold.now
-      took = probe(LARGE_REQUEST)
-      @lock.synchronize { @latest_probe = [began, took] if took && began >= @latest_probe.first }
+    def probe_beside_try(try_bytes)
+      PROBE_SIZES.each do |bytes|
+        took = probe(bytes)
+        break if took.nil? || took >= QUICK_PROBE || bytes * PROBE_SCALE >= try_bytes
+      end
     end
 
     def end_allowance
@@ -156,7 +161,9 @@ module Fanfold
       padding = Random.urandom(bytes).bytes.map { |byte| WHITESPACE[byte % WHITESPACE.size] }.pack("C*")
       began = Fanfold.now
       @send_probe.call(padding, PROBE_TIMEOUT)
-      Fanfold.now - began
+      took = Fanfold.now - began
+      @lock.synchronize { @latest_probe = Probe.new(began, took, bytes) if began >= @latest_probe.began }
+      took
     rescue Error
       nil
     end

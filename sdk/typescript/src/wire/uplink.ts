@@ -45,7 +45,7 @@ export class Uplink {
   #nextProbe = 0;
   /** When the latest probe during a long try was sent. */
   #probeSent = -Infinity;
-  /** The latest of those that was answered. */
+  /** The latest probe that was answered. */
   #latestProbe = { began: -Infinity, took: 0 };
   readonly #longTries = new Set<AbortController>();
 
@@ -90,7 +90,7 @@ export class Uplink {
     const began = now();
     let deadline = Infinity;
     const probing = setInterval(() => {
-      void this.#probeIfDue();
+      this.#probeIfDue();
       deadline = Math.min(deadline, this.#deadlineOf(size, began));
       if (now() >= Math.max(deadline, began + this.fullTry)) this.#endAllowance();
     }, probeTick);
@@ -127,12 +127,10 @@ export class Uplink {
   }
 
   /** An earlier probe may still be waiting, because it can be lost with the try. */
-  async #probeIfDue(): Promise<void> {
-    const began = now();
-    if (began < this.#probeSent + this.#latestProbe.took + probePause) return; // slow probes must not pile up
-    this.#probeSent = began;
-    const took = await this.#probe(largeRequest);
-    if (took !== undefined && began >= this.#latestProbe.began) this.#latestProbe = { began, took };
+  #probeIfDue(): void {
+    if (now() < this.#probeSent + this.#latestProbe.took + probePause) return; // slow probes must not pile up
+    this.#probeSent = now();
+    void this.#probe(largeRequest);
   }
 
   /** When a try ends unless it is lost. Only a probe that began after the try can tell. */
@@ -146,7 +144,9 @@ export class Uplink {
     // A tunnel would compress spaces.
     const padding = Array.from(randomBytes(size), (byte) => whitespace[byte % whitespace.length]).join("");
     const began = now();
-    return this.sendProbe(padding, probeTimeout).then(() => now() - began, () => undefined);
+    const took = await this.sendProbe(padding, probeTimeout).then(() => now() - began, () => undefined);
+    if (took !== undefined && began >= this.#latestProbe.began) this.#latestProbe = { began, took };
+    return took;
   }
 
   #grant(needed: number): void {

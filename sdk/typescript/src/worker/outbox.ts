@@ -136,7 +136,7 @@ export class Outbox {
     if (sizeOfOutcome(entry.report) < largeReport || this.#oversized.has(entry)) return;
     entry.resentSince ??= now();
     if (now() - entry.resentSince < reportWarnAfter) return;
-    const advice = "on a slow link, lower the worker's concurrency, or return smaller results";
+    const advice = "check that every node responds; on a slow link, lower the worker's concurrency, or return less";
     this.#warnOfReport(`the upload of the result of job ${entry.job} keeps timing out, and is retried: ${advice}`);
   }
 
