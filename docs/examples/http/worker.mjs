@@ -1,4 +1,4 @@
-// A Fanfold worker for Node.js 18 or later, without dependencies: node worker.mjs
+// A Fanfold worker for Node.js 26 or later, without dependencies: node worker.mjs
 import { randomUUID } from "node:crypto";
 
 const handlers = {
