@@ -1,7 +1,7 @@
 // The tools of CI, apart from the product: none of this is in a binary of Fanfold.
 module github.com/fanfold/fanfold/.ci/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	connectrpc.com/connect/cmd/protoc-gen-connect-go
@@ -11,8 +11,8 @@ tool (
 
 require (
 	github.com/bufbuild/protocompile v0.14.1
-	github.com/planetscale/vtprotobuf v0.6.0
-	golang.org/x/tools v0.51.0
+	github.com/planetscale/vtprotobuf v0.6.1
+	golang.org/x/tools v0.54.0
 	google.golang.org/protobuf v1.36.12
 )
 
@@ -20,7 +20,7 @@ require (
 	connectrpc.com/connect v1.21.1 // indirect
 	github.com/BurntSushi/toml v1.4.1-0.20240526193622-a339e1f7089c // indirect
 	golang.org/x/exp/typeparams v0.0.0-20231108232855-2478ac86f678 // indirect
-	golang.org/x/mod v0.41.0 // indirect
-	golang.org/x/sync v0.23.0 // indirect
+	golang.org/x/mod v0.44.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
 	honnef.co/go/tools v0.8.2 // indirect
 )

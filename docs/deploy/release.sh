@@ -5,7 +5,7 @@
 #
 # The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit.
 # One commit gives the same bytes every time. PLATFORMS chooses systems, and RELEASE_GO=local the installed Go.
-# Needs Go, Python 3.10, Node.js 20 with npm, Ruby 3.1, .NET 10, tar, zip, unzip and dpkg-deb.
+# Needs Go, Python 3.10, Node.js 26 with npm, Ruby 3.1, .NET 10, tar, zip, unzip and dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -17,7 +17,7 @@ out="$(mkdir -p "${1:-dist}" && cd "${1:-dist}" && pwd)"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 export CGO_ENABLED=0 SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}"
-export GOTOOLCHAIN="${RELEASE_GO:-go1.27.3}" # its nodes are a little faster than those of Go 1.26
+export GOTOOLCHAIN="${RELEASE_GO:-go1.27.5}"
 platforms="${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64}"
 
 build() { # SYSTEM ARCHITECTURE FILE

@@ -32,6 +32,7 @@ func (p *Packer) Pack(data []byte) []byte {
 	}
 	scratch := p.scratch[:cap(p.scratch)]
 	scratch[0] = FormatPacked
+	//lint:ignore SA1019 Nodes of earlier releases must be able to read the entry.
 	packed := scratch[:1+len(s2.Encode(scratch[1:], data))]
 	if len(packed) > len(data)-len(data)/8 {
 		return data

@@ -99,9 +99,10 @@ func TestPacked_DamageIsAFault(t *testing.T) {
 		data []byte
 		say  string
 	}{
-		"empty":        {good[:1], "unpack"},
-		"cut off":      {good[:len(good)/2], "unpack"},
-		"too large":    {[]byte{entry.FormatPacked, 0xff, 0xff, 0xff, 0x7f, 0, 0}, "none has more"},
+		"empty":     {good[:1], "unpack"},
+		"cut off":   {good[:len(good)/2], "unpack"},
+		"too large": {[]byte{entry.FormatPacked, 0xff, 0xff, 0xff, 0x7f, 0, 0}, "none has more"},
+		//lint:ignore SA1019 S2 is the format of packed entries.
 		"packed twice": {append([]byte{entry.FormatPacked}, s2.Encode(nil, good)...), "unknown format"},
 	} {
 		if _, err := entry.DecodeEntry(c.data); err == nil || !strings.Contains(err.Error(), c.say) {

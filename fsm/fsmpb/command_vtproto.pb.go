@@ -1898,6 +1898,14 @@ func (m *JournalCase) SizeVT() (n int) {
 }
 
 func (m *Value) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Value) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1992,7 +2000,7 @@ func (m *Value) UnmarshalVT(dAtA []byte) error {
 			if m.Blob == nil {
 				m.Blob = &Blob{}
 			}
-			if err := m.Blob.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Blob.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2019,6 +2027,14 @@ func (m *Value) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Blob) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Blob) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2157,6 +2173,14 @@ func (m *Blob) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SubmitJob) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubmitJob) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2317,7 +2341,7 @@ func (m *SubmitJob) UnmarshalVT(dAtA []byte) error {
 			if m.Input == nil {
 				m.Input = &Value{}
 			}
-			if err := m.Input.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Input.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2448,6 +2472,14 @@ func (m *SubmitJob) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BegunStep) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BegunStep) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2569,6 +2601,14 @@ func (m *BegunStep) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Fence) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Fence) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2658,6 +2698,14 @@ func (m *Fence) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TaskRef) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TaskRef) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2781,6 +2829,14 @@ func (m *TaskRef) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *CompleteTask) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2860,7 +2916,7 @@ func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2896,7 +2952,7 @@ func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2932,7 +2988,7 @@ func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
 			if m.Result == nil {
 				m.Result = &Value{}
 			}
-			if err := m.Result.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Result.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2966,7 +3022,7 @@ func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2993,6 +3049,14 @@ func (m *CompleteTask) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Reply) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Reply) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3121,7 +3185,7 @@ func (m *Reply) UnmarshalVT(dAtA []byte) error {
 			if m.Rejection == nil {
 				m.Rejection = &Error{}
 			}
-			if err := m.Rejection.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Rejection.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3148,6 +3212,14 @@ func (m *Reply) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *CompleteItems) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *CompleteItems) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3227,7 +3299,7 @@ func (m *CompleteItems) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3263,7 +3335,7 @@ func (m *CompleteItems) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3322,6 +3394,14 @@ func (m *CompleteItems) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *FailTask) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *FailTask) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3401,7 +3481,7 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3437,7 +3517,7 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3473,7 +3553,7 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 			if m.Error == nil {
 				m.Error = &Error{}
 			}
-			if err := m.Error.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Error.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3705,7 +3785,7 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 			if m.Step == nil {
 				m.Step = &JournalRecord{}
 			}
-			if err := m.Step.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Step.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3760,7 +3840,7 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 			if m.Begun == nil {
 				m.Begun = &BegunStep{}
 			}
-			if err := m.Begun.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begun.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3787,6 +3867,14 @@ func (m *FailTask) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Error) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Error) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3998,6 +4086,14 @@ func (m *Error) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ReleaseTask) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ReleaseTask) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4077,7 +4173,7 @@ func (m *ReleaseTask) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4113,7 +4209,7 @@ func (m *ReleaseTask) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4209,7 +4305,7 @@ func (m *ReleaseTask) UnmarshalVT(dAtA []byte) error {
 			if m.Begun == nil {
 				m.Begun = &BegunStep{}
 			}
-			if err := m.Begun.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begun.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4236,6 +4332,14 @@ func (m *ReleaseTask) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WriteJournal) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4315,7 +4419,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4351,7 +4455,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4423,7 +4527,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Records = append(m.Records, &JournalRecord{})
-			if err := m.Records[len(m.Records)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Records[len(m.Records)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4533,7 +4637,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4665,7 +4769,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 			if m.NextInput == nil {
 				m.NextInput = &Value{}
 			}
-			if err := m.NextInput.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.NextInput.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4770,7 +4874,7 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.MoreCases = append(m.MoreCases, &JournalCase{})
-			if err := m.MoreCases[len(m.MoreCases)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.MoreCases[len(m.MoreCases)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4911,6 +5015,14 @@ func (m *WriteJournal) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalRecord) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5156,7 +5268,7 @@ func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
 			if m.Value == nil {
 				m.Value = &Value{}
 			}
-			if err := m.Value.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Value.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5192,7 +5304,7 @@ func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
 			if m.Error == nil {
 				m.Error = &Error{}
 			}
-			if err := m.Error.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Error.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5313,7 +5425,7 @@ func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Cases = append(m.Cases, &JournalCase{})
-			if err := m.Cases[len(m.Cases)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Cases[len(m.Cases)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5499,6 +5611,14 @@ func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalCase) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalCase) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5601,6 +5721,14 @@ func (m *JournalCase) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Value) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Value) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5692,7 +5820,7 @@ func (m *Value) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Blob == nil {
 				m.Blob = &Blob{}
 			}
-			if err := m.Blob.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Blob.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5719,6 +5847,14 @@ func (m *Value) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *Blob) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Blob) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5851,6 +5987,14 @@ func (m *Blob) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *SubmitJob) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubmitJob) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6009,7 +6153,7 @@ func (m *SubmitJob) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Input == nil {
 				m.Input = &Value{}
 			}
-			if err := m.Input.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Input.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6141,6 +6285,14 @@ func (m *SubmitJob) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *BegunStep) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BegunStep) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6266,6 +6418,14 @@ func (m *BegunStep) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *Fence) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Fence) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6355,6 +6515,14 @@ func (m *Fence) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *TaskRef) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TaskRef) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6475,6 +6643,14 @@ func (m *TaskRef) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *CompleteTask) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6554,7 +6730,7 @@ func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6590,7 +6766,7 @@ func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6626,7 +6802,7 @@ func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Result == nil {
 				m.Result = &Value{}
 			}
-			if err := m.Result.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Result.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6660,7 +6836,7 @@ func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6687,6 +6863,14 @@ func (m *CompleteTask) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *Reply) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Reply) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6809,7 +6993,7 @@ func (m *Reply) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Rejection == nil {
 				m.Rejection = &Error{}
 			}
-			if err := m.Rejection.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Rejection.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6836,6 +7020,14 @@ func (m *Reply) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *CompleteItems) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *CompleteItems) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6915,7 +7107,7 @@ func (m *CompleteItems) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6951,7 +7143,7 @@ func (m *CompleteItems) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7009,6 +7201,14 @@ func (m *CompleteItems) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *FailTask) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7088,7 +7288,7 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7124,7 +7324,7 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7160,7 +7360,7 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Error == nil {
 				m.Error = &Error{}
 			}
-			if err := m.Error.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Error.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7392,7 +7592,7 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Step == nil {
 				m.Step = &JournalRecord{}
 			}
-			if err := m.Step.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Step.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7447,7 +7647,7 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Begun == nil {
 				m.Begun = &BegunStep{}
 			}
-			if err := m.Begun.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begun.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7474,6 +7674,14 @@ func (m *FailTask) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *Error) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Error) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7705,6 +7913,14 @@ func (m *Error) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *ReleaseTask) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ReleaseTask) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7784,7 +8000,7 @@ func (m *ReleaseTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7820,7 +8036,7 @@ func (m *ReleaseTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7916,7 +8132,7 @@ func (m *ReleaseTask) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Begun == nil {
 				m.Begun = &BegunStep{}
 			}
-			if err := m.Begun.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begun.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7943,6 +8159,14 @@ func (m *ReleaseTask) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WriteJournal) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8022,7 +8246,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8058,7 +8282,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &TaskRef{}
 			}
-			if err := m.Task.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8130,7 +8354,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Records = append(m.Records, &JournalRecord{})
-			if err := m.Records[len(m.Records)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Records[len(m.Records)-1].unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8240,7 +8464,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8372,7 +8596,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.NextInput == nil {
 				m.NextInput = &Value{}
 			}
-			if err := m.NextInput.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.NextInput.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8481,7 +8705,7 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.MoreCases = append(m.MoreCases, &JournalCase{})
-			if err := m.MoreCases[len(m.MoreCases)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.MoreCases[len(m.MoreCases)-1].unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8622,6 +8846,14 @@ func (m *WriteJournal) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *JournalRecord) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalRecord) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8871,7 +9103,7 @@ func (m *JournalRecord) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Value == nil {
 				m.Value = &Value{}
 			}
-			if err := m.Value.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Value.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8907,7 +9139,7 @@ func (m *JournalRecord) UnmarshalVTUnsafe(dAtA []byte) error {
 			if m.Error == nil {
 				m.Error = &Error{}
 			}
-			if err := m.Error.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Error.unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9022,7 +9254,7 @@ func (m *JournalRecord) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Cases = append(m.Cases, &JournalCase{})
-			if err := m.Cases[len(m.Cases)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Cases[len(m.Cases)-1].unmarshalVTUnsafeDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9199,6 +9431,14 @@ func (m *JournalRecord) UnmarshalVTUnsafe(dAtA []byte) error {
 	return nil
 }
 func (m *JournalCase) UnmarshalVTUnsafe(dAtA []byte) error {
+	return m.unmarshalVTUnsafeDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalCase) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -9,7 +9,7 @@ runs:
   steps:
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26.x"
+        go-version: "1.27.x"
         cache: false # its one key would keep only what the quickest job has compiled
     - uses: actions/cache@v4
       with:
@@ -19,7 +19,7 @@ runs:
         key: go-${{ runner.arch }}-${{ inputs.job }}-${{ hashFiles('go.sum', '.ci/tools/go.sum') }}
     - uses: actions/setup-node@v5
       with:
-        node-version: "20" # the oldest that the TypeScript SDK supports
+        node-version: "26" # the oldest that the TypeScript SDK supports
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -1327,6 +1327,10 @@ func (m *Report_Result) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
 		i--
 		dAtA[i] = 0x1a
+	} else {
+		i = protohelpers.EncodeVarint(dAtA, i, 0)
+		i--
+		dAtA[i] = 0x1a
 	}
 	return len(dAtA) - i, nil
 }
@@ -1344,6 +1348,10 @@ func (m *Report_Failure) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		}
 		i -= size
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x22
+	} else {
+		i = protohelpers.EncodeVarint(dAtA, i, 0)
 		i--
 		dAtA[i] = 0x22
 	}
@@ -3058,6 +3066,8 @@ func (m *Report_Result) SizeVT() (n int) {
 	if m.Result != nil {
 		l = m.Result.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	} else {
+		n += 2
 	}
 	return n
 }
@@ -3070,6 +3080,8 @@ func (m *Report_Failure) SizeVT() (n int) {
 	if m.Failure != nil {
 		l = m.Failure.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	} else {
+		n += 2
 	}
 	return n
 }
@@ -3543,6 +3555,14 @@ func (m *JournalRecord) SizeVT() (n int) {
 }
 
 func (m *SubmitJobsRequest) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubmitJobsRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3628,6 +3648,14 @@ func (m *SubmitJobsRequest) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SubmitJobsResponse) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubmitJobsResponse) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3686,7 +3714,7 @@ func (m *SubmitJobsResponse) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Results = append(m.Results, &SubmitResult{})
-			if err := m.Results[len(m.Results)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Results[len(m.Results)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3732,6 +3760,14 @@ func (m *SubmitJobsResponse) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SubmitResult) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubmitResult) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3935,6 +3971,14 @@ func (m *SubmitResult) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AwaitJobsRequest) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AwaitJobsRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4050,6 +4094,14 @@ func (m *AwaitJobsRequest) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AwaitJobsResponse) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AwaitJobsResponse) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4108,7 +4160,7 @@ func (m *AwaitJobsResponse) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Results = append(m.Results, &JobResult{})
-			if err := m.Results[len(m.Results)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Results[len(m.Results)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4135,6 +4187,14 @@ func (m *AwaitJobsResponse) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JobResult) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JobResult) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4385,7 +4445,7 @@ func (m *JobResult) UnmarshalVT(dAtA []byte) error {
 			if m.Undo == nil {
 				m.Undo = &UndoStatus{}
 			}
-			if err := m.Undo.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Undo.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4432,6 +4492,14 @@ func (m *JobResult) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Reply) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Reply) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4585,6 +4653,14 @@ func (m *Reply) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UndoStatus) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UndoStatus) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4772,6 +4848,14 @@ func (m *UndoStatus) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Task) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Task) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4895,6 +4979,14 @@ func (m *Task) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WorkRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4955,7 +5047,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 			if m.Hello == nil {
 				m.Hello = &Hello{}
 			}
-			if err := m.Hello.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Hello.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4989,7 +5081,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Reports = append(m.Reports, &Report{})
-			if err := m.Reports[len(m.Reports)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Reports[len(m.Reports)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5117,7 +5209,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Prefetch = append(m.Prefetch, &QueueSlots{})
-			if err := m.Prefetch[len(m.Prefetch)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Prefetch[len(m.Prefetch)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5191,7 +5283,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Slots = append(m.Slots, &QueueSlots{})
-			if err := m.Slots[len(m.Slots)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Slots[len(m.Slots)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5225,7 +5317,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Logs = append(m.Logs, &TaskLog{})
-			if err := m.Logs[len(m.Logs)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Logs[len(m.Logs)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5259,7 +5351,7 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.JournalWrites = append(m.JournalWrites, &JournalWrite{})
-			if err := m.JournalWrites[len(m.JournalWrites)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.JournalWrites[len(m.JournalWrites)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5286,6 +5378,14 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TaskLog) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TaskLog) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5382,7 +5482,7 @@ func (m *TaskLog) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &Task{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5462,6 +5562,14 @@ func (m *TaskLog) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Hello) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Hello) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5637,7 +5745,7 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Queues = append(m.Queues, &QueueSlots{})
-			if err := m.Queues[len(m.Queues)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Queues[len(m.Queues)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5671,7 +5779,7 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Kinds = append(m.Kinds, &TaskKind{})
-			if err := m.Kinds[len(m.Kinds)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Kinds[len(m.Kinds)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6067,7 +6175,7 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Appends = append(m.Appends, &AppendCount{})
-			if err := m.Appends[len(m.Appends)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Appends[len(m.Appends)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6114,6 +6222,14 @@ func (m *Hello) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AppendCount) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AppendCount) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6210,7 +6326,7 @@ func (m *AppendCount) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &Task{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6256,6 +6372,14 @@ func (m *AppendCount) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *QueueSlots) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *QueueSlots) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6358,6 +6482,14 @@ func (m *QueueSlots) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TaskKind) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TaskKind) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6505,6 +6637,14 @@ func (m *TaskKind) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Report) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Report) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6601,7 +6741,7 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &Task{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6676,12 +6816,12 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if oneof, ok := m.Outcome.(*Report_Failure); ok {
-				if err := oneof.Failure.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				if err := oneof.Failure.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 					return err
 				}
 			} else {
 				v := &Failure{}
-				if err := v.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				if err := v.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 					return err
 				}
 				m.Outcome = &Report_Failure{Failure: v}
@@ -6814,7 +6954,7 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6873,6 +7013,14 @@ func (m *Report) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Failure) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Failure) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7165,7 +7313,7 @@ func (m *Failure) UnmarshalVT(dAtA []byte) error {
 			if m.Step == nil {
 				m.Step = &JournalRecord{}
 			}
-			if err := m.Step.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Step.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7211,6 +7359,14 @@ func (m *Failure) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WorkResponse) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7271,7 +7427,7 @@ func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
 			if m.Welcome == nil {
 				m.Welcome = &Welcome{}
 			}
-			if err := m.Welcome.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Welcome.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7305,7 +7461,7 @@ func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Assignments = append(m.Assignments, &Assignment{})
-			if err := m.Assignments[len(m.Assignments)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Assignments[len(m.Assignments)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7339,7 +7495,7 @@ func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Acks = append(m.Acks, &Ack{})
-			if err := m.Acks[len(m.Acks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Acks[len(m.Acks)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7373,7 +7529,7 @@ func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Revokes = append(m.Revokes, &Revoke{})
-			if err := m.Revokes[len(m.Revokes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Revokes[len(m.Revokes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7439,6 +7595,14 @@ func (m *WorkResponse) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Welcome) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Welcome) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7720,6 +7884,14 @@ func (m *Welcome) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Assignment) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Assignment) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7816,7 +7988,7 @@ func (m *Assignment) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &Task{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8457,7 +8629,7 @@ func (m *Assignment) UnmarshalVT(dAtA []byte) error {
 			if m.Outcome == nil {
 				m.Outcome = &JobResult{}
 			}
-			if err := m.Outcome.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Outcome.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8552,6 +8724,14 @@ func (m *Assignment) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Ack) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Ack) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8782,6 +8962,14 @@ func (m *Ack) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Revoke) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Revoke) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8933,6 +9121,14 @@ func (m *Revoke) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalWrite) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -9029,7 +9225,7 @@ func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
 			if m.Task == nil {
 				m.Task = &Task{}
 			}
-			if err := m.Task.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Task.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9101,7 +9297,7 @@ func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Records = append(m.Records, &JournalRecord{})
-			if err := m.Records[len(m.Records)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Records[len(m.Records)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9211,7 +9407,7 @@ func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replies = append(m.Replies, &Reply{})
-			if err := m.Replies[len(m.Replies)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replies[len(m.Replies)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9557,6 +9753,14 @@ func (m *JournalWrite) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalRecord) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalRecord) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

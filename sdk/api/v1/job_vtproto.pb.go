@@ -887,6 +887,14 @@ func (m *TaskError) SizeVT() (n int) {
 }
 
 func (m *ErrorInfo) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ErrorInfo) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1117,6 +1125,14 @@ func (m *ErrorInfo) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Value) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Value) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1211,7 +1227,7 @@ func (m *Value) UnmarshalVT(dAtA []byte) error {
 			if m.Blob == nil {
 				m.Blob = &Blob{}
 			}
-			if err := m.Blob.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Blob.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1238,6 +1254,14 @@ func (m *Value) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Blob) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Blob) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1376,6 +1400,14 @@ func (m *Blob) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Job) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Job) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1534,7 +1566,7 @@ func (m *Job) UnmarshalVT(dAtA []byte) error {
 			if m.Input == nil {
 				m.Input = &Value{}
 			}
-			if err := m.Input.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Input.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1640,7 +1672,7 @@ func (m *Job) UnmarshalVT(dAtA []byte) error {
 			if m.Options == nil {
 				m.Options = &JobOptions{}
 			}
-			if err := m.Options.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Options.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1676,7 +1708,7 @@ func (m *Job) UnmarshalVT(dAtA []byte) error {
 			if m.Signal == nil {
 				m.Signal = &JobSignal{}
 			}
-			if err := m.Signal.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Signal.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1769,6 +1801,14 @@ func (m *Job) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JobSignal) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JobSignal) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1989,6 +2029,14 @@ func (m *JobSignal) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JobOptions) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JobOptions) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2585,6 +2633,14 @@ func (m *JobOptions) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TaskError) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TaskError) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -678,6 +678,14 @@ func (m *JournalEntry) SizeVT() (n int) {
 }
 
 func (m *JournalCase) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalCase) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -780,6 +788,14 @@ func (m *JournalCase) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalExcerpt) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalExcerpt) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -895,7 +911,7 @@ func (m *JournalExcerpt) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Entries = append(m.Entries, &JournalEntry{})
-			if err := m.Entries[len(m.Entries)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Entries[len(m.Entries)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1007,7 +1023,7 @@ func (m *JournalExcerpt) UnmarshalVT(dAtA []byte) error {
 			if m.Begun == nil {
 				m.Begun = &JournalEntry{}
 			}
-			if err := m.Begun.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begun.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1041,7 +1057,7 @@ func (m *JournalExcerpt) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Signals = append(m.Signals, &BufferedSignal{})
-			if err := m.Signals[len(m.Signals)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Signals[len(m.Signals)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1128,6 +1144,14 @@ func (m *JournalExcerpt) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BufferedSignal) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BufferedSignal) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1264,6 +1288,14 @@ func (m *BufferedSignal) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalEntry) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalEntry) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1746,7 +1778,7 @@ func (m *JournalEntry) UnmarshalVT(dAtA []byte) error {
 			if m.Won == nil {
 				m.Won = &JournalCase{}
 			}
-			if err := m.Won.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Won.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -336,6 +336,14 @@ func (m *JournalStep) SizeVT() (n int) {
 }
 
 func (m *Fence) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Fence) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -425,6 +433,14 @@ func (m *Fence) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Progress) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Progress) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -485,7 +501,7 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -623,7 +639,7 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 			if m.Step == nil {
 				m.Step = &JournalStep{}
 			}
-			if err := m.Step.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Step.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -650,6 +666,14 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LogLine) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LogLine) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -773,6 +797,14 @@ func (m *LogLine) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JournalStep) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JournalStep) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -7,7 +7,7 @@ import (
 )
 
 // hasNewerMethod reports whether t or *t has an encoding method that Go 1.26 would ignore. The
-// interfaces cannot be named in a module for Go 1.26. json.Number has gained such methods, but is
+// interfaces do not exist with GOEXPERIMENT=nojsonv2. json.Number has gained such methods, but is
 // encoded as before.
 func hasNewerMethod(t reflect.Type, decoding bool) bool {
 	if !structfield.RewrittenJSON || t.Kind() == reflect.Interface {

@@ -120,6 +120,7 @@ func (w *Writer) flush() error {
 	block := w.stored[:cap(w.stored)]
 	stored := w.raw
 	if w.incompressible < 2*blockSize || w.RawBytes >= w.nextTry {
+		//lint:ignore SA1019 Workers of earlier releases must be able to read the file.
 		stored, w.nextTry = s2.Encode(block[blockHeader:], w.raw), w.RawBytes+16*blockSize
 	}
 	if len(stored) >= len(w.raw)-len(w.raw)/16 {
