@@ -368,8 +368,12 @@ func TestRaft_ARedundantSnapshotUndoesNoChangeOfMembers(t *testing.T) {
 				}
 				defer state.Close()
 
-				// The follower stores the change, and does not learn that it is committed.
+				// The follower stores the change, and does not learn that it is committed. Raft sends a
+				// change before it adopts it, so the demoted node could commit it in the follower's place.
 				setHook(&hooks[leader.id].send, func(to string, q *raft.AppendEntriesRequest) error {
+					if to == others[1] && len(q.Entries) > 0 {
+						return errors.New("unreachable")
+					}
 					if to == others[0] && q.LeaderCommitIndex > meta.Index {
 						q.LeaderCommitIndex = meta.Index
 					}
