@@ -173,20 +173,16 @@ func (p *pages) decode(body []byte, encoding meta.Encoding) (values, error) {
 		return values{}, nil
 	}
 	if encoding == meta.DeltaBinaryPacked && p.leaf.physical == meta.Int32 {
-		// DuckDB writes deltas of more than 32 bits, which the 32-bit decoder misreads. Truncating
-		// the 64-bit sums is right for those, and for deltas that wrap around.
-		wide, err := parquet.DeltaBinaryPacked.DecodeInt64(nil, body)
-		p.decoded = p.decoded[:0]
-		for _, v := range wide {
-			p.decoded = binary.NativeEndian.AppendUint32(p.decoded, uint32(v))
-		}
-		return values{fixed: slices.Clip(p.decoded)}, err
+		return p.deltaValues(body)
 	}
 	if encoding == meta.Plain && p.leaf.physical == meta.ByteArray { // the library would grow them in steps
 		p.decoded = slices.Grow(p.decoded[:0], len(body))
 		p.offsets = slices.Grow(p.offsets[:0], int(min(p.entries, int64(len(body)/4)))+1)
 	}
 	content, err := p.typ.Decode(p.typ.NewValues(p.decoded[:0], p.offsets[:0]), body, parquet.LookupEncoding(encoding))
+	if encoding == meta.DeltaBinaryPacked && errors.Is(err, io.ErrUnexpectedEOF) {
+		return p.deltaValues(body)
+	}
 	p.decoded, p.offsets = content.Data()
 	switch p.leaf.physical {
 	case meta.ByteArray:
