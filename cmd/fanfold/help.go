@@ -2,12 +2,32 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 )
 
 // Cobra's template functions are global, and tests build command trees concurrently.
-func init() { cobra.AddTemplateFunc("flagGroups", cli.FlagGroups) }
+func init() {
+	cobra.AddTemplateFunc("flagGroups", cli.FlagGroups)
+	cobra.AddTemplateFunc("flagUsages", flagUsages)
+}
+
+// opaqueValue hides from pflag that a flag is a switch, after which it would print "[=true|false]".
+type opaqueValue struct{ pflag.Value }
+
+func flagUsages(flags *pflag.FlagSet) string {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	shown.SortFlags = flags.SortFlags
+	flags.VisitAll(func(flag *pflag.Flag) {
+		copied := *flag
+		if flag.Value.Type() == "bool" {
+			copied.Value = opaqueValue{flag.Value}
+		}
+		shown.AddFlag(&copied)
+	})
+	return shown.FlagUsagesWrapped(100)
+}
 
 // usageTemplate differs from cobra's in three ways. The root's examples come first, flags are
 // grouped and wrapped, and the aliases of top-level commands are not listed, because they are
@@ -40,11 +60,11 @@ Examples:
 {{- range $i, $group := flagGroups .LocalFlags}}
 
 {{if .Title}}{{.Title}}{{else if $i}}Other flags{{else}}Flags{{end}}:
-{{.Flags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}
+{{flagUsages .Flags | trimTrailingWhitespaces}}{{end}}
 {{- if .HasAvailableInheritedFlags}}
 
 Global flags:
-{{.InheritedFlags.FlagUsagesWrapped 100 | trimTrailingWhitespaces}}{{end}}
+{{flagUsages .InheritedFlags | trimTrailingWhitespaces}}{{end}}
 {{- if .HasAvailableSubCommands}}
 
 Run "{{.CommandPath}} COMMAND --help" for details about a command.{{end}}

@@ -79,6 +79,14 @@ func TestHelp_CommandsAreGrouped(t *testing.T) {
 	}
 }
 
+func TestHelp_ASwitchShowsNoValue(t *testing.T) {
+	for _, cmd := range listed(newRoot(nil, nil, nil)) {
+		if usage := cmd.UsageString(); strings.Contains(usage, "[=true") {
+			t.Errorf("%s:\n%s", cmd.CommandPath(), usage)
+		}
+	}
+}
+
 // flagLine matches the start of a flag's entry in --help.
 var flagLine = regexp.MustCompile(`(?m)^  (?:-\w,|   ) --([a-z-]+)`)
 
