@@ -1,3 +1,4 @@
+/// <reference types="node" preserve="true" />
 // The package is compiled to CommonJS alone, which ES modules can import. With two builds, a program
 // could load both, and `instanceof` would miss the other's errors.
 export { type ClientOptions, Fanfold } from "./client";

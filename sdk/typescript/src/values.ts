@@ -15,8 +15,11 @@ export type Received<T> = unknown extends T ? T
 export const maxInline = 256 << 10;
 const maxValue = 64 << 20;
 
-// TypeScript does not declare this function yet.
-const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown };
+// Large numbers pass through the JSON functions as strings with this prefix. A reviver that reads their
+// digits would slow down documents whose long numbers are all safe, such as times in microseconds. And
+// on an outdated Node.js, which npm only warns of, JSON.rawJSON would fail a task after its effect.
+const marker = randomBytes(12).toString("hex");
+const marked = new RegExp(`"${marker}([^"]+)"`, "g");
 
 const plainTags = new Set(["[object Object]", "[object String]", "[object Boolean]"]);
 
@@ -24,11 +27,11 @@ function replace(this: unknown, key: string, value: unknown): unknown {
   let problem: string;
   switch (typeof value) {
     case "bigint":
-      return rawJSON(value.toString());
+      return marker + value.toString();
     case "number":
       if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
       // Without an exponent, the padding zeros would pass for the digits of an exact integer.
-      if (Number.isFinite(value)) return rawJSON(value.toExponential());
+      if (Number.isFinite(value)) return marker + value.toExponential();
       problem = String(value);
       break;
     case "object":
@@ -61,15 +64,13 @@ export function stringify(value: unknown, what: string): string {
     const why = cause instanceof Error ? cause.message : "a getter or toJSON method has failed";
     throw new FanfoldError("INVALID", `${what} cannot be written as JSON: ${why}`, { cause });
   }
+  if (json.includes(marker)) json = json.replace(marked, "$1");
   if (exceeds(json, maxValue)) {
     throw new FanfoldError("TOO_LARGE", `${what} has ${Buffer.byteLength(json)} bytes, and the limit is ${maxValue}`);
   }
   return json;
 }
 
-// A large integer passes through JSON.parse as a string with this prefix. A reviver could read its digits
-// instead, but would also slow down documents whose long numbers are all safe, such as times in microseconds.
-const marker = randomBytes(12).toString("hex");
 const mayHaveLargeNumber = /(?:^|[:,[\s])-?(?:\d{16}|[\d.]+[eE]\+?\d{3})/;
 const numberOrQuote = /"|-?\d[\d.eE+-]*/g;
 const maxDigits = 4096; // the time to parse a bigint grows faster than its length
