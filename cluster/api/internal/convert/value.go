@@ -73,8 +73,8 @@ const NestingMax = 10_000
 const longDocument = 4 << 10
 
 // ValidJSON is like json.Valid, but several times faster, which matters because it reads every
-// input and result. gjson does not limit the depth, so it is used only for documents with too few
-// brackets to exceed NestingMax.
+// input and result. gjson has a depth limit of its own, so it is used only for documents with too
+// few brackets to exceed NestingMax.
 func ValidJSON(doc []byte) (valid bool) {
 	if isPlainString(doc) {
 		valid = true
