@@ -32,7 +32,7 @@ var inSQL = map[string]string{
 	"Tiny":       `Tiny = -0.00000000000000000005`,
 	"Millis":     `Millis::bigint = 1`,
 	"Took":       `Took::bigint = 1000000000`,
-	"Temp":       `Weather."Temp °C" = 3`,
+	"Temp":       `json(Weather::json)::text = '{"Temp °C":3}'`,
 	"Product.ID": `ID = '1' and ID_1 = '3'`,
 	"Contact":    `contains(written::text, 'a@b')`,
 }
