@@ -11,11 +11,12 @@ import (
 	meta "github.com/parquet-go/parquet-go/format"
 )
 
-// maxMiniblock is the size of the largest miniblock that the library accepts: 65,536 values of 64 bits.
+// maxMiniblock is the largest size that the library accepts: 65,536 values of 64 bits.
 const maxMiniblock = 512 << 10
 
-// decodeDeltas decodes a page in the encoding DELTA_BINARY_PACKED. The format pads the last miniblock,
-// and the library insists on that, but earlier releases also read a page that ends with its last value.
+// decodeDeltas decodes a page in the encoding DELTA_BINARY_PACKED. The format pads the last
+// miniblock, and the library insists on that. But earlier releases read a page that ends with its
+// last value, so such a page must stay readable.
 func decodeDeltas(body []byte) ([]int64, error) {
 	numbers, err := parquet.DeltaBinaryPacked.DecodeInt64(nil, body)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -35,9 +36,9 @@ func decodePaddedDeltas(body []byte, filler byte) ([]int64, error) {
 	return parquet.DeltaBinaryPacked.DecodeInt64(nil, slices.Concat(body, padding))
 }
 
-// deltaValues returns the numbers of such a page. DuckDB writes deltas of more than 32 bits, which the
-// library's 32-bit decoder misreads. Truncating the 64-bit sums is right for those, and for deltas
-// that wrap around.
+// deltaValues returns the numbers of a delta page. DuckDB writes deltas of more than 32 bits, which
+// the library's 32-bit decoder misreads. Truncating the 64-bit sums is right for those, and for
+// deltas that wrap around.
 func (p *pages) deltaValues(body []byte) (values, error) {
 	numbers, err := decodeDeltas(body)
 	p.decoded = p.decoded[:0]
