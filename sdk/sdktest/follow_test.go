@@ -198,6 +198,9 @@ func TestFollow_SurvivesAFailover(t *testing.T) {
 			c := sdktest.NewCluster(t, 3)
 			followCounts(t, c.Client(), startCounting(t, c, countingTask, time.Second), func(seen sdk.Seen[int]) {
 				if seen.Value == 3 {
+					// The task must have the response to its Publish first. It would otherwise publish
+					// 3 again, and the loss of a second leader would leave no majority.
+					synctest.Wait()
 					lose(c)
 				}
 			})
