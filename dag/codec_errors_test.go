@@ -50,6 +50,7 @@ func TestDecode_ResultsDoNotDependOnTheGoRelease(t *testing.T) {
 	if _, err := dag.Decode([]byte(graph)); err != nil {
 		t.Fatal(err)
 	}
+	// With GOEXPERIMENT=nojsonv2, the library has the texts of Go 1.26, and the test names one that differs.
 	hasOldJSON := reflect.TypeFor[json.RawMessage]().Name() == "RawMessage"
 	results := sha256.New()
 	record := func(doc string, err error) {

@@ -16,13 +16,11 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 )
 
-// The tests compare with the standard library where it is that of Go 1.26, and everywhere with a
-// hash of the results that it gave.
-var (
-	hasUnicode15 = unicode.Version == "15.0.0"
-	hasOldJSON   = reflect.TypeFor[json.RawMessage]().Name() == "RawMessage"
-)
+// hasOldJSON reports whether encoding/json is that of Go 1.26. If a hash of JSON differs, run the test
+// with GOEXPERIMENT=nojsonv2 to see which value has changed.
+var hasOldJSON = reflect.TypeFor[json.RawMessage]().Name() == "RawMessage"
 
+// checkHash compares results with those that the standard library of Go 1.26 gave.
 func checkHash(t *testing.T, results []byte, want string) {
 	t.Helper()
 	if got := fmt.Sprintf("%.8x", sha256.Sum256(results)); got != want {
@@ -36,9 +34,6 @@ func TestSprintf_QuotesEveryCharacterAsUnicode15(t *testing.T) {
 		all = append(all, r)
 	}
 	got := portable.Sprintf("%q", string(all))
-	if hasUnicode15 && got != fmt.Sprintf("%q", string(all)) {
-		t.Error("the result differs from that of fmt")
-	}
 	checkHash(t, []byte(got), "816110a5962bd630")
 }
 
@@ -57,8 +52,6 @@ func TestEqualFold_HasTheCasesOfUnicode15(t *testing.T) {
 		for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
 			if portable.EqualFold("K"+string(r), "\u212a"+string(other)) {
 				pairs = fmt.Appendln(pairs, r, other)
-			} else if hasUnicode15 {
-				t.Errorf("%U and %U differ", r, other)
 			}
 		}
 	}
