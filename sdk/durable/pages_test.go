@@ -10,12 +10,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/internal/linked"
 )
 
 func TestPages_CompensateEachEntryOnce(t *testing.T) {
+	testrun.Slow(t)
 	linked.SkipInvariantChecks = true
 	t.Cleanup(func() { linked.SkipInvariantChecks = false })
 	const people, frozen = 1_050, 7 // the frozen account is on the second page

@@ -158,6 +158,7 @@ func TestThorough_FindsASubmissionThatIsRepeatedWithoutAKey(t *testing.T) {
 
 // The check sees only the error of the first job, so it cannot excuse a failure of the second.
 func TestExplore_AcceptsAHandlerThatSubmitsAJob(t *testing.T) {
+	testrun.Slow(t)
 	explore := func(mailOptions []sdk.TaskOption, keyed bool, opts ...sdktest.Option) *sdktest.Counterexample {
 		mail := sdk.Declare[int, int]("mail", mailOptions...)
 		submit := []sdk.SubmitOption{sdk.JobKey("mail")}

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func startBulk(action fsmpb.Bulk_Action) *fsmpb.Command {
@@ -89,6 +90,7 @@ func TestBulk_RunsTheJobsOfAScheduleOneAtATimeAndLast(t *testing.T) {
 }
 
 func TestCancel_KeepsAKeyFromTheJobsThatItWillCancel(t *testing.T) {
+	testrun.Slow(t)
 	batchID := fsmtest.CancelBatchCmd("b").GetCancelBatch().Batch
 	for name, cancel := range map[string]func(*driver){
 		"batch": func(d *driver) { d.do(fsmtest.CancelBatchCmd("b")) },

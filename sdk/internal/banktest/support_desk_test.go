@@ -17,6 +17,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -40,9 +41,10 @@ type ticket struct {
 }
 
 func TestSupportDesk_RepairsEachJobWithEachEffectOnce(t *testing.T) {
+	checksInvariants := testrun.Sized(false, true) // they take most of the time, so only one seed has them
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			linked.SkipInvariantChecks = seed != *firstSeed // they take most of the time
+			linked.SkipInvariantChecks = !checksInvariants || seed != *firstSeed
 			synctest.Test(t, func(t *testing.T) { runDesk(t, rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
