@@ -130,7 +130,7 @@ func (p *pages) next(c *cursor) error {
 	//lint:ignore SA1019 files of older writers use PlainDictionary
 	case encoding == meta.RLEDictionary || encoding == meta.PlainDictionary:
 		c.values, c.indexed = p.dictionary, true
-		c.indexes, err = parquet.RLEDictionary.DecodeInt32(slices.Grow(c.indexes[:0], entries+8), body)
+		c.indexes, err = decodeIndexes(slices.Grow(c.indexes[:0], entries+8), body)
 	default:
 		c.values, err = p.decode(body, encoding)
 	}
