@@ -11,8 +11,12 @@ import (
 	meta "github.com/parquet-go/parquet-go/format"
 )
 
-// maxMiniblock is the largest size that the library accepts: 65,536 values of 64 bits.
-const maxMiniblock = 512 << 10
+// Sizes of a miniblock of 64-bit values. The usual writers put at most 256 values into one, and the
+// library accepts 65,536.
+const (
+	usualMiniblock = 2 << 10
+	maxMiniblock   = 512 << 10
+)
 
 // decodeDeltas decodes a page in the encoding DELTA_BINARY_PACKED. The format pads the last
 // miniblock, and the library insists on that. But earlier releases read a page that ends with its
@@ -31,9 +35,15 @@ func decodeDeltas(body []byte) ([]int64, error) {
 	return withZeros, nil
 }
 
-func decodePaddedDeltas(body []byte, filler byte) ([]int64, error) {
-	padding := bytes.Repeat([]byte{filler}, maxMiniblock)
-	return parquet.DeltaBinaryPacked.DecodeInt64(nil, slices.Concat(body, padding))
+func decodePaddedDeltas(body []byte, filler byte) (numbers []int64, err error) {
+	for _, size := range []int{usualMiniblock, maxMiniblock} {
+		padding := bytes.Repeat([]byte{filler}, size)
+		numbers, err = parquet.DeltaBinaryPacked.DecodeInt64(nil, slices.Concat(body, padding))
+		if !errors.Is(err, io.ErrUnexpectedEOF) {
+			break
+		}
+	}
+	return numbers, err
 }
 
 // deltaValues returns the numbers of a delta page. DuckDB writes deltas of more than 32 bits, which

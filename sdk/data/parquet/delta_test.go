@@ -7,12 +7,10 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
-
-	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestDecodeDeltas_NeedsEveryValueButNoPadding(t *testing.T) {
-	for _, count := range testrun.Sized([]int{3, 40}, []int{3, 40, 131}) {
+	for _, count := range []int{3, 40, 131} {
 		var want []int64
 		for i := range count {
 			want = append(want, int64(i*i*7919%1000))
