@@ -136,17 +136,19 @@ class Uplink:
         return time.monotonic() < self._slow_until
 
     @contextlib.contextmanager
-    def measure(self, size: int) -> Iterator[None]:
+    def measure(self, size: int, is_wanted: Callable[[], bool] = lambda: True) -> Iterator[None]:
         """Learns from a try of that many bytes."""
         began = time.monotonic()
-        timed_out = False
+        timed_out = abandoned = False
         try:
             yield
         except Exception as e:
             timed_out = isinstance(e.__cause__, socket.timeout)
+            # A cancellation ends a try early, which must not pass for the answer of a fast link.
+            abandoned = not timed_out and not is_wanted()
             raise
         finally:
-            if size >= _LARGE_REQUEST:
+            if size >= _LARGE_REQUEST and not abandoned:
                 note = self._note_timeout if timed_out else self._note_answer
                 note(size, began)
 

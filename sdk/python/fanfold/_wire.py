@@ -446,7 +446,7 @@ class Nodes:
                 raise Unavailable("the job was canceled during the upload of its result")
             limit = max(limit, self.uplink.allowance(len(body)))
             post = functools.partial(self.post, node, method, body, limit)
-            with self.uplink.measure(len(body)):
+            with self.uplink.measure(len(body), result_wanted):
                 return json.loads(self.body_limit.confirm(len(body), post))
 
         answer: dict[str, Any]

@@ -383,6 +383,15 @@ def test_a_cancellation_abandons_a_long_try(monkeypatch):
     assert uplink.allowance(CHUNKED) > 5
 
 
+def test_a_canceled_try_leaves_the_allowance_to_other_uploads(monkeypatch):
+    uplink, clock = stall(monkeypatch, probe_seconds=3, is_answered=True)
+    granted = uplink.allowance(CHUNKED)
+    with pytest.raises(ConnectionError), uplink.measure(CHUNKED, is_wanted=lambda: False):
+        clock.now += 0.4
+        raise ConnectionError
+    assert uplink.allowance(CHUNKED) == granted
+
+
 def test_the_processes_of_a_pool_share_one_pace_of_probes():
     probes = _uplink._Probes()
     probes.share_with_forks()
