@@ -25,7 +25,8 @@ _OVERSIZED_WARNING = (
 )
 _STALLED_WARNING = (
     "the upload of the result of job %s keeps timing out, and is retried: check that every node "
-    "responds; on a slow link, lower the worker's concurrency, or return less"
+    "responds; on a slow link, raise the worker's --lease, lower its concurrency, or return less, "
+    "because a task runs again if its upload outlasts the lease"
 )
 
 
