@@ -29,7 +29,7 @@ func jobListCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List jobs, newest first",
-		Long:  "A narrow terminal gets fewer and shorter columns. -o wide shows all of them.",
+		Long:  "Lists jobs, newest first. Without -o wide, a narrow terminal gets fewer, shorter columns.",
 		Example: cli.Examples(
 			"fanfold job list --state FAILURE --workflow order",
 			"fanfold job list --state RETRY --queue mail --since 1h",
