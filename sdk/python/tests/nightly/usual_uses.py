@@ -150,7 +150,8 @@ def uses(self, name):
     if name == "meta":
         self.update_state(state="PROGRESS", meta={"at": datetime.now(timezone.utc)})
     elif name == "args":
-        raise self.retry(args=["id"], countdown=0)
+        # Celery stores RETRY after it has sent the retry, and can so overwrite an early SUCCESS.
+        raise self.retry(args=["id"], countdown=SETTLE)
     else:
         return str(getattr(self if name[0].isupper() else self.request, name))
 
