@@ -58,8 +58,10 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	}
 	transfer := transferOf(ctx)
 	defer w.detach(ctx, transfer)
+	w.slow = newSlowMessage(eng, w.out.Session(), time.Duration(welcome.HeartbeatMs)*time.Millisecond)
 	if transfer != nil { // the heartbeats behind a message that waits for memory are not read
 		transfer.OnWait = func() func() { return eng.Hold(w.out.Session()) }
+		transfer.OnSlowPart = w.slow.notePart
 	}
 	send := w.watchSends(stream.Send)
 	if err := send(&apiv1.WorkResponse{Welcome: welcome}); err != nil {
@@ -184,6 +186,7 @@ type workerConn struct {
 	beat    chan struct{} // capacity 1: a heartbeat needs a response
 	goodbye atomic.Bool   // the worker closed its session, so the end of the stream is no error
 	stalled bool          // a send has timed out; owned by the sending goroutine
+	slow    *slowMessage  // nil unless it is a stream
 
 	unannounced *fsmpb.Announce // held until the cluster's upgrade; usually nil
 }
@@ -200,6 +203,7 @@ func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1
 		}
 		var err error
 		msg, err = stream.Receive()
+		w.slow.end()
 		if errors.Is(err, io.EOF) {
 			if w.goodbye.Load() {
 				// The sending goroutine still has acknowledgments to deliver, and stops when the
@@ -293,6 +297,11 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 		beat := false
 		select {
 		case <-keepAlive:
+			if err := send(new(apiv1.WorkResponse)); err != nil {
+				return err
+			}
+			continue
+		case <-w.slow.notice:
 			if err := send(new(apiv1.WorkResponse)); err != nil {
 				return err
 			}

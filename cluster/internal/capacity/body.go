@@ -15,6 +15,9 @@ const (
 	maxMessage = 16 << 20
 	// maxInflation is the highest compression ratio of gzip.
 	maxInflation = 1032
+	// partBytes limits a read for Transfer.OnSlowPart, because an HTTP/1.1 body fills the whole
+	// buffer before it returns. partEvery is the shortest time between two calls.
+	partBytes, partEvery = 8 << 10, 250 * time.Millisecond
 )
 
 func inflated(size int64) int64 { return min(size, maxMessage/maxInflation+1) * maxInflation }
@@ -101,9 +104,14 @@ type messages struct {
 	prefix [5]byte
 	have   int   // bytes of the prefix so far
 	left   int64 // bytes of the message that are still to come
+
+	noted time.Time // when OnSlowPart was last called for this message, or its first part was asked for
 }
 
 func (m *messages) Read(p []byte) (int, error) {
+	if m.left > partBytes && m.transfer.OnSlowPart != nil {
+		return m.readPart(p)
+	}
 	if m.left > 0 {
 		n, err := m.body.Read(p[:min(int64(len(p)), m.left)])
 		m.left -= int64(n)
@@ -116,7 +124,22 @@ func (m *messages) Read(p []byte) (int, error) {
 	m.have += copy(m.prefix[m.have:], p[:n])
 	if m.have == len(m.prefix) {
 		m.have, m.left = 0, int64(binary.BigEndian.Uint32(m.prefix[1:]))
+		m.noted = time.Time{}
 		m.reserve()
+	}
+	return n, err
+}
+
+// readPart reads a part of a message that is not its last.
+func (m *messages) readPart(p []byte) (int, error) {
+	if m.noted.IsZero() {
+		m.noted = time.Now()
+	}
+	n, err := m.body.Read(p[:min(len(p), partBytes)])
+	m.left -= int64(n)
+	if err == nil && time.Since(m.noted) >= partEvery {
+		m.noted = time.Now()
+		m.transfer.OnSlowPart()
 	}
 	return n, err
 }

@@ -63,6 +63,9 @@ type Transfer struct {
 	// OnWait, if set, is called before a message of a stream waits for memory, and its result after.
 	// Set it only while the body is not being read.
 	OnWait func() (done func())
+	// OnSlowPart, if set, is called repeatedly while a message of a stream arrives slowly, by the
+	// goroutine that reads it. Set it like OnWait.
+	OnSlowPart func()
 
 	mu    sync.Mutex // guards ended; held while abort uses the ResponseWriter
 	ended bool
