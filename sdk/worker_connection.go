@@ -33,6 +33,7 @@ type workStream interface {
 // workLink is one stream to the leader, from its hello on.
 type workLink struct {
 	stream  workStream
+	api     apiv1connect.FanfoldClient
 	base    string
 	polling bool
 	ctx     context.Context
@@ -41,6 +42,8 @@ type workLink struct {
 	doubt   chan struct{} // capacity 1: doubted has been set
 	doubted atomic.Bool   // the stream may be dead; its next message clears this
 	quiet   atomic.Bool   // nothing has arrived since a heartbeat was last due
+
+	upload slowUpload
 
 	ended chan struct{} // closed when the link, once welcomed, has stopped sending
 	err   error         // why; set before that
@@ -173,7 +176,10 @@ func (c *connector) refusalPause(proxyStatus int) time.Duration {
 // open sends a hello to base. If the leader welcomes it, its link replaces all others.
 func (c *connector) open(ctx context.Context, base string, api apiv1connect.FanfoldClient) error {
 	s := c.session
-	l := &workLink{base: base, polling: !c.client.router.CarriesStreams(base), doubt: make(chan struct{}, 1), ended: make(chan struct{})}
+	l := &workLink{
+		api: api, base: base, polling: !c.client.router.CarriesStreams(base),
+		doubt: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
 	l.ctx, l.hangUp = context.WithCancel(conn.OnSilence(ctx, l.suspect))
 	if l.polling {
 		l.stream = newPolledWork(l.ctx, s, base, api)
@@ -296,6 +302,9 @@ func (s *session) receiveAll(l *workLink) error {
 		}
 		if err != nil {
 			return err
+		}
+		if !l.polling {
+			s.outlastUpload(l, m)
 		}
 	}
 }

@@ -471,8 +471,8 @@ func (p *polledWork) CloseRequest() error {
 	return nil
 }
 
-// polled renews the lease from the time at which a successful poll was sent, and revokes the
-// attempts that the poll reported lost.
+// polled renews the lease from the time at which a successful poll or other request was sent, and
+// revokes the attempts that it reported lost.
 func (s *session) polled(lost []*apiv1.Fence, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

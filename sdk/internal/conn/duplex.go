@@ -155,7 +155,12 @@ func (s *duplexBody) watch(stability *Stability, ping func(context.Context) erro
 		if silences < int(pingAfter/busyCheck) {
 			continue
 		}
-		if ping(s.ctx) != nil {
+		err := ping(s.ctx)
+		if s.heard.Load() { // an upload that fills a slow link can hold up the ping alone
+			ticker.Reset(busyCheck)
+			continue
+		}
+		if err != nil {
 			notify := silenceHandler(s.ctx)
 			if notify == nil {
 				s.hangUp(wire.ErrSilent)

@@ -12,6 +12,7 @@ from ._errors import Error
 from ._polling import Polling
 from ._proxy_pause import ProxyPause
 from ._session import RELEASES, Message, Session
+from ._slow_upload import SlowUpload
 from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
 
@@ -151,7 +152,7 @@ class Connection(threading.Thread):
             return
         stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
-            self._serve(stream, release, proxy)
+            self._serve(stream, release, proxy, SlowUpload(self._session, nodes, node))
         except Lost:
             if proxied and not stream.answered:
                 nodes.routes.buffered[node] = now
@@ -161,7 +162,13 @@ class Connection(threading.Thread):
                 raise
             nodes.routes.buffered[node] = now  # such as after 411, for a request without a length
 
-    def _serve(self, channel: Channel, release: tuple[int, int], proxy: str) -> None:
+    def _serve(
+        self,
+        channel: Channel,
+        release: tuple[int, int],
+        proxy: str,
+        upload: SlowUpload | None = None,  # of a stream
+    ) -> None:
         session = self._session
         sender = threading.Thread(
             target=self._send, args=(channel,), name="fanfold-sender", daemon=True
@@ -186,6 +193,8 @@ class Connection(threading.Thread):
                 with session.lock:
                     if not session.receive(message):
                         return
+                    if upload:
+                        upload.outlast(message)
                 message = channel.receive()
         except Refused:
             if (

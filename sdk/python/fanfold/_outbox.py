@@ -25,8 +25,11 @@ _OVERSIZED_WARNING = (
 )
 _STALLED_WARNING = (
     "the upload of the result of job %s keeps timing out, and is retried: check that every node "
-    "responds; on a slow link, raise the worker's --lease, lower its concurrency, or return less, "
-    "because a task runs again if its upload outlasts the lease"
+    "responds; on a slow link, lower the worker's concurrency, or return less"
+)
+_SLOW_WARNING = (
+    "the upload of the result of job %s is slow; other results wait behind it, and their tasks' "
+    "timeouts keep running: lower the worker's concurrency, or return less"
 )
 
 
@@ -105,6 +108,14 @@ class Outbox:
             entry.first_welcome = min(entry.first_welcome, now)
             if now - entry.first_welcome >= _WARN_AFTER:
                 self._warn(_STALLED_WARNING, entry.report)
+
+    def is_large(self) -> bool:
+        """Whether the unanswered reports could hold up a heartbeat on a slow link."""
+        return sum(entry.size for entry in self.unanswered.values()) >= _LARGE_REPORT
+
+    def warn_of_slow_upload(self) -> None:
+        largest = max(self.unanswered.values(), key=lambda entry: entry.size)
+        self._warn(_SLOW_WARNING, largest.report)
 
     def _warn(self, warning: str, report: dict[str, Any]) -> None:
         """Without a warning, the report's job would seem to hang in its task."""

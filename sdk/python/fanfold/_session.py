@@ -78,10 +78,29 @@ class Session:
         return self._next_beat + self._ttl
 
     def polled(self, lost: list[Message], sent: float) -> None:
-        """Applies what a poll that was sent at the given time says about the session."""
+        """Applies what a poll or other request, sent at the given time, says about the session."""
         self._work.lease_until = max(self._work.lease_until, sent + self._ttl)
         for fence in lost:
             self._work.revoke(fence, "lost")
+
+    def waits_for_upload(self, now: float) -> bool:
+        """Whether a heartbeat is late, and may be waiting behind large reports."""
+        left = self._work.lease_until - now
+        # A heartbeat is due when two thirds of the lease are left. Once the lease is over, only the
+        # stream can show that its assignments are current.
+        return 0 < left < self._ttl * 3 / 5 and self._work.outbox.is_large()
+
+    def lone_heartbeat(self) -> Message:
+        """A SendWorkRequest that renews the lease."""
+        return {
+            "session": self.id,
+            "namespace": self._identity["namespace"],
+            "work": {"heartbeat": True},
+            "held": self.held(),
+        }
+
+    def warn_of_slow_upload(self) -> None:
+        self._work.outbox.warn_of_slow_upload()
 
     def welcome(self, w: Message, hello_sent: float) -> None:
         work = self._work

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import io
 import json
+import math
 import selectors
 import socket
 import ssl
@@ -32,6 +33,7 @@ class _Both(io.RawIOBase):
         self._lock = threading.Lock()
         self.silent_for = TRY_TIMEOUT  # how long a read waits
         self.interrupted = False
+        self._heard = -math.inf  # when a read last succeeded
 
     def makefile(self, mode: str) -> io.BufferedReader:  # what http.client asks a socket for
         return io.BufferedReader(self, 64 << 10)
@@ -45,7 +47,9 @@ class _Both(io.RawIOBase):
             wait = selectors.EVENT_READ
             try:
                 with self._lock:
-                    return self._sock.recv_into(buffer)
+                    size = self._sock.recv_into(buffer)
+                self._heard = time.monotonic()
+                return size
             except ssl.SSLWantWriteError:
                 wait = selectors.EVENT_WRITE
             except (BlockingIOError, ssl.SSLWantReadError):
@@ -67,7 +71,13 @@ class _Both(io.RawIOBase):
                 wait = selectors.EVENT_READ
             except (BlockingIOError, ssl.SSLWantWriteError):
                 pass
-            self._wait(wait, end)
+            try:
+                self._wait(wait, end)
+            except TimeoutError:
+                # On a slow link, a full socket can take longer than that to accept more.
+                end = self._heard + TRY_TIMEOUT
+                if end < time.monotonic():
+                    raise
 
     def _wait(self, event: int, end: float) -> None:
         with selectors.DefaultSelector() as selector:

@@ -82,7 +82,19 @@ export function startDirectRelay(to) {
   return startRelay(to, to.replace("127.0.0.1", "127.0.0.2"));
 }
 
-/** Forwards connections to `to`. Each has the `method` of its latest request, and drops data while it is `frozen`. */
+async function trickle(socket, data, bytesPerSecond) {
+  const partBytes = 4096;
+  for (let start = 0; start < data.length; start += partBytes) {
+    const part = data.subarray(start, start + partBytes);
+    await sleep((1000 * part.length) / bytesPerSecond);
+    socket.write(part);
+  }
+}
+
+/**
+ * Forwards connections to `to`. Each has the `method` of its latest request, drops data while it is `frozen`,
+ * and passes requests at `bytesPerSecond` if that is set.
+ */
 export async function startRelay(to, address) {
   const relay = { connections: [], onRequest() {} };
   const server = createServer((near) => {
@@ -95,10 +107,16 @@ export async function startRelay(to, address) {
       near.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
     };
     relay.connections.push(connection);
-    near.on("data", (data) => {
+    near.on("data", async (data) => {
       const [, method] = /^(?:POST|GET) \S*\/(\w+) HTTP/.exec(data.toString("latin1", 0, 100)) ?? [];
       if (method) relay.onRequest(Object.assign(connection, { method }));
-      if (!connection.frozen) far.write(data);
+      if (connection.bytesPerSecond) {
+        near.pause();
+        await trickle(far, data, connection.bytesPerSecond);
+        near.resume();
+      } else if (!connection.frozen) {
+        far.write(data);
+      }
     });
     far.on("data", (data) => (connection.loseResponse ? near.destroy() : connection.frozen || near.write(data)));
     for (const socket of [near, far]) {

@@ -8,6 +8,7 @@ import { PollChannel } from "../dist/worker/channel.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { Shared } from "../dist/worker/protocol.js";
 import { Session } from "../dist/worker/session.js";
+import { SlowUpload } from "../dist/worker/slow-upload.js";
 import { startNode } from "./cluster.mjs";
 
 /** Returns nodes that reject the requests that `fails` selects for `outage` seconds, of which each takes one. */
@@ -185,3 +186,23 @@ for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {
     assert.deepEqual(warnings, warnedAt.map(expected));
   });
 }
+
+test("the lease is kept beside an upload for five minutes after the stream's last answer", async (t) => {
+  let seconds;
+  t.mock.method(process, "uptime", () => seconds);
+  const renewals = [];
+  const session = {
+    nodes: { post: async () => Buffer.alloc(0) },
+    heartbeatInterval: Infinity,
+    waitsForUpload: true,
+    held: () => [],
+    receive() {},
+    renew: () => renewals.push(seconds),
+  };
+  const upload = new SlowUpload(session, "node");
+  for (seconds = 0; seconds < 1000; seconds += 100) {
+    upload.outlast({ acks: seconds === 800 ? [{}] : [] });
+    await new Promise(setImmediate);
+  }
+  assert.deepEqual(renewals, [0, 100, 200, 300, 800, 900]);
+});

@@ -196,6 +196,31 @@ describe("a worker", { concurrency: true }, () => {
     await until(() => streams().filter(({ closed }) => !closed).length === 1);
   });
 
+  test("repeats no task if an upload outlasts the lease", async (t) => {
+    const address = await unusedAddress();
+    const relay = await startDirectRelay(address);
+    const own = await startNode({ address, advertise: relay.address });
+    const { ff, work, outcomes } = own.client(t, { address: relay.address });
+    const [started, finish, warnings] = [gate(), gate(), []];
+    const exclusive = ff.task("exclusive", async (_, { signal }) => {
+      started.open();
+      await finish;
+      signal.throwIfAborted();
+    });
+    const text = ff.task("text", (length) => "x".repeat(length));
+    work([exclusive, text], { concurrency: 2, leaseTtl: "6s" }).on("warning", (warning) => warnings.push(warning));
+    const jobs = [await exclusive.add(0, { unique: { key: "a" } })];
+    await started;
+
+    for (const stream of relay.connections.filter(({ method }) => method === "Work")) stream.bytesPerSecond = 30_000;
+    jobs.push(await text.add(240_000));
+    assert.equal((await jobs[1].result({ timeout: "60s" })).length, 240_000);
+    finish.open();
+    await jobs[0].result();
+    assert.deepEqual(await Promise.all(jobs.map(outcomes)), [["SUCCESS"], ["SUCCESS"]]);
+    assert.match(warnings.join(), new RegExp(`the upload of the result of job ${jobs[1].id} is slow`));
+  });
+
   test("returns to its proxy when the leader's own address stops responding", async (t) => {
     const address = await unusedAddress();
     const [direct, proxy] = [await startDirectRelay(address), await startRelay(address)];

@@ -21,6 +21,7 @@ class Relay:
         self._server = socket.create_server(("127.0.0.1", 0))
         self.address = f"127.0.0.1:{self._server.getsockname()[1]}"
         self.stalled = False
+        self.bytes_per_second = 0  # of each connection's requests, if limited
         self.turned_away = 0
         self.abandoned = 0  # streams and polls that the worker closed during a stall
         threading.Thread(target=self._accept, daemon=True).start()
@@ -46,8 +47,10 @@ class Relay:
         with contextlib.suppress(OSError), near, socket.create_connection(self._target) as far:
             threading.Thread(target=self._responses, args=(far, near), daemon=True).start()
             attaches = False
-            while data := near.recv(65536):
+            while data := near.recv(8192):
                 attaches |= b"Fanfold/Work " in data or b"Fanfold/PollWork " in data
+                if self.bytes_per_second:
+                    time.sleep(len(data) / self.bytes_per_second)
                 far.sendall(data)
             self.abandoned += attaches and self.stalled
             far.shutdown(socket.SHUT_RDWR)

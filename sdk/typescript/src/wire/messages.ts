@@ -71,7 +71,9 @@ export const WorkRequest = message({
   progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], stopped: [9, bool], logs: [50, list(TaskLog)],
 });
 export const PollWorkRequest = message({ hello: [1, Hello], resumeOnly: [2, bool], revoked: [3, list(opaque)], waitMs: [4, uint] });
-export const SendWorkRequest = message({ session: [1, uint64], namespace: [2, text], work: [3, WorkRequest] });
+export const SendWorkRequest = message({
+  session: [1, uint64], namespace: [2, text], work: [3, WorkRequest], held: [4, list(opaque)],
+});
 
 export const Welcome = message({
   session: [1, uint64], ttlMs: [2, uint], heartbeatMs: [3, uint], resumed: [4, bool], drop: [5, list(opaque)],

@@ -11,6 +11,7 @@ import { type Nodes, type Route, tryTimeout } from "../wire/nodes";
 import { type Channel, PollChannel, StreamChannel } from "./channel";
 import { ProxyPause } from "./proxy-pause";
 import type { Listener, Session } from "./session";
+import { SlowUpload } from "./slow-upload";
 
 const maxUnanswered = 3;
 const directWait = 250; // for the test of the leader's own address, before a proxy or follower is used
@@ -193,6 +194,7 @@ export class Connection implements Listener {
   async #serve(link: Link): Promise<void> {
     const { session } = this;
     const polls = link.channel instanceof PollChannel;
+    const upload = polls ? undefined : new SlowUpload(session, link.node);
     link.heartbeats = setInterval(() => {
       // This one connection may be dead while the node answers on others. Polls time out instead.
       if (link.quiet && !polls) this.#doubt(link);
@@ -209,6 +211,7 @@ export class Connection implements Listener {
         while (this.#joining && (polls || message.assignments.length > 0)) await this.#joining;
         if (link.closed) return;
         session.receive(message);
+        upload?.outlast(message);
       }
       throw new Error("the node has closed the stream");
     } catch (error) {

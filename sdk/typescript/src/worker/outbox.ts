@@ -76,6 +76,11 @@ export class Outbox {
     return [...this.#entries.values()].every(({ report }) => report.unstarted);
   }
 
+  /** The unanswered reports could hold up a heartbeat on a slow link. */
+  get isLarge(): boolean {
+    return this.#entries.values().reduce((size, { report }) => size + sizeOfOutcome(report), 0) >= largeReport;
+  }
+
   get hasUpdates(): boolean {
     return this.#logs.size + this.#progress.size > 0;
   }
@@ -138,6 +143,14 @@ export class Outbox {
     if (now() - entry.resentSince < reportWarnAfter) return;
     const advice = "check that every node responds; on a slow link, lower the worker's concurrency, or return less";
     this.#warnOfReport(`the upload of the result of job ${entry.job} keeps timing out, and is retried: ${advice}`);
+  }
+
+  warnOfSlowUpload(): void {
+    const larger = (a: Entry, b: Entry): Entry => (sizeOfOutcome(b.report) > sizeOfOutcome(a.report) ? b : a);
+    const { job } = this.#entries.values().reduce(larger);
+    const effect = "other results wait behind it, and their tasks' timeouts keep running";
+    const advice = "lower the worker's concurrency, or return less";
+    this.#warnOfReport(`the upload of the result of job ${job} is slow; ${effect}: ${advice}`);
   }
 
   /** Without a warning, the report's job would seem to hang in its task. */

@@ -151,6 +151,18 @@ export class Session {
     this.listener?.suspect();
   }
 
+  /** A heartbeat is late, and may be waiting behind large reports. */
+  get waitsForUpload(): boolean {
+    const left = this.#shared.leaseUntil - now();
+    // A heartbeat is due when two thirds of the lease are left. Once the lease is over, only the
+    // stream can show that its assignments are current.
+    return left > 0 && left < (this.#ttl * 3) / 5 && this.#outbox.isLarge;
+  }
+
+  warnOfSlowUpload(): void {
+    this.#outbox.warnOfSlowUpload();
+  }
+
   receive(message: WorkResponse): void {
     for (const ack of message.acks) this.#outbox.acknowledge(ack);
     for (const { fence, cause, reason } of message.revokes) this.#revoke(fence, cause, reason);

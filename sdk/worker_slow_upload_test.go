@@ -1,0 +1,80 @@
+package sdk_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+func (s *scripted) SendWork(
+	ctx context.Context, r *connect.Request[apiv1.SendWorkRequest],
+) (*connect.Response[apiv1.WorkResponse], error) {
+	if s.call == nil {
+		return s.UnimplementedFanfoldHandler.SendWork(ctx, r)
+	}
+	return answer[apiv1.WorkResponse](s.call("SendWork", r.Msg))
+}
+
+// The leader sends keep-alive messages, as it does through a proxy, but nothing reaches it on the stream.
+func TestWorker_KeepsItsLeaseBesideAnUploadForALimitedTime(t *testing.T) {
+	for name, test := range map[string]struct {
+		size     int
+		revokes  bool
+		min, max time.Duration // when the task that must not overlap stops
+		warns    bool
+	}{
+		"a large result": {size: 100_000, min: 5 * time.Minute, max: 6 * time.Minute, warns: true},
+		"a small result": {size: 100, min: 14 * time.Second, max: 16 * time.Second},
+		"a revocation":   {size: 100_000, revokes: true, min: 5 * time.Second, max: 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var stopped atomic.Bool
+				exclusive := sdk.NewTask("exclusive", func(ctx context.Context, _ int) (int, error) {
+					<-ctx.Done()
+					stopped.Store(true)
+					return 0, ctx.Err()
+				})
+				text := sdk.NewTask("text", func(context.Context, int) (string, error) {
+					return strings.Repeat("x", test.size), nil
+				})
+				l, stop, done := startWorker(t, sdk.WorkerConfig{}, exclusive, text)
+				l.node.call = func(_ string, msg any) (any, error) {
+					res := &apiv1.WorkResponse{Heartbeat: true}
+					for _, f := range msg.(*apiv1.SendWorkRequest).Held {
+						if test.revokes && f.Index == 1 {
+							res.Revokes = append(res.Revokes, &apiv1.Revoke{Fence: f, Cause: "LEASE_LOST"})
+						}
+					}
+					return res, nil
+				}
+				s := l.next(t, false)
+				began := time.Now()
+				s.assign("exclusive", "1", 0, 1)
+				s.assign("text", "1", 0, 2)
+				for !stopped.Load() && time.Since(began) <= test.max {
+					s.send(new(apiv1.WorkResponse))
+					time.Sleep(time.Second)
+					synctest.Wait()
+				}
+				if took := time.Since(began); took < test.min || took > test.max {
+					t.Errorf("the task ran for %v", took)
+				}
+				if warned := l.logs.has("the upload of a large value is slow"); warned != test.warns {
+					t.Errorf("warned: %v", warned)
+				}
+				s.end <- nil
+				stop()
+				<-done
+			})
+		})
+	}
+}
