@@ -2,6 +2,7 @@ package parquet
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 	"testing"
 
@@ -32,6 +33,15 @@ func TestDecodeDeltas_NeedsEveryValueButNoPadding(t *testing.T) {
 		if unpadded == 0 {
 			t.Errorf("no page of %d values is read without its padding", count)
 		}
+	}
+}
+
+func TestDecodeDeltas_PadsAnUnusuallyLargeMiniblock(t *testing.T) {
+	page := binary.AppendUvarint(nil, 1<<16) // values in a block
+	page = append(page, 1, 3, 2*5)           // miniblocks, values, and the first value in zigzag form
+	page = append(page, 0, 8, 1, 2)          // the least delta, the bit width, and two deltas
+	if got, err := decodeDeltas(page); err != nil || !slices.Equal(got, []int64{5, 6, 8}) {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
 
