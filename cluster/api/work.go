@@ -58,7 +58,7 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	}
 	transfer := transferOf(ctx)
 	defer w.detach(ctx, transfer)
-	w.slow = newSlowMessage(eng, w.out.Session(), time.Duration(welcome.HeartbeatMs)*time.Millisecond)
+	w.slow = s.newSlowMessage(eng, first.GetHello(), welcome)
 	if transfer != nil { // the heartbeats behind a message that waits for memory are not read
 		transfer.OnWait = func() func() { return eng.Hold(w.out.Session()) }
 		transfer.OnSlowPart = w.slow.notePart
@@ -203,7 +203,7 @@ func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1
 		}
 		var err error
 		msg, err = stream.Receive()
-		w.slow.end()
+		w.slow.end(err)
 		if errors.Is(err, io.EOF) {
 			if w.goodbye.Load() {
 				// The sending goroutine still has acknowledgments to deliver, and stops when the
