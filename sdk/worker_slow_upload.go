@@ -30,10 +30,15 @@ func (s *session) outlastUpload(l *workLink, m *apiv1.WorkResponse) {
 	if m.Heartbeat || len(m.Acks) > 0 {
 		u.since = time.Time{}
 	}
-	// A heartbeat is due when two thirds of the lease are left.
-	isLate := time.Until(s.leaseUntil) < s.ttl*3/5
+	// The stream's own heartbeat is late once two fifths of the lease have passed. An empty message
+	// hints at a full link sooner, where even a new connection takes seconds.
+	dueAfter := s.ttl * 2 / 5
+	if m.SizeVT() == 0 {
+		dueAfter = s.ttl / 5
+	}
+	isDue := time.Until(s.leaseUntil) < s.ttl-dueAfter
 	// After a stall or a pause, only the stream can show that its assignments are current.
-	if !isLate || u.beating || s.unconfirmed() || s.unansweredBytes() < largeReport {
+	if !isDue || u.beating || s.unconfirmed() || s.unansweredBytes() < largeReport {
 		return
 	}
 	if u.since.IsZero() {

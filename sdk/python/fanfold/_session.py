@@ -83,12 +83,11 @@ class Session:
         for fence in lost:
             self._work.revoke(fence, "lost")
 
-    def waits_for_upload(self, now: float) -> bool:
-        """Whether a heartbeat is late, and may be waiting behind large reports."""
+    def waits_for_upload(self, now: float, share: float) -> bool:
+        """Whether that share of the lease has passed, and large reports are unanswered."""
         left = self._work.lease_until - now
-        # A heartbeat is due when two thirds of the lease are left. Once the lease is over, only the
-        # stream can show that its assignments are current.
-        return 0 < left < self._ttl * 3 / 5 and self._work.outbox.is_large()
+        # Once the lease is over, only the stream can show that its assignments are current.
+        return 0 < left < self._ttl * (1 - share) and self._work.outbox.is_large()
 
     def lone_heartbeat(self) -> Message:
         """A SendWorkRequest that renews the lease."""

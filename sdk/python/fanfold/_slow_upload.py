@@ -31,7 +31,10 @@ class SlowUpload:
         session, now = self._session, time.monotonic()
         if message.get("heartbeat") or message.get("acks"):
             self._since = None
-        if self._beating or not session.waits_for_upload(now):
+        # The stream's own heartbeat is late once two fifths of the lease have passed. An empty
+        # message hints at a full link sooner, where even a new connection takes seconds.
+        due_after = 2 / 5 if message else 1 / 5
+        if self._beating or not session.waits_for_upload(now, due_after):
             return
         if self._since is None:
             self._since = now

@@ -194,14 +194,14 @@ test("the lease is kept beside an upload for five minutes after the stream's las
   const session = {
     nodes: { post: async () => Buffer.alloc(0) },
     heartbeatInterval: Infinity,
-    waitsForUpload: true,
+    waitsForUpload: () => true,
     held: () => [],
     receive() {},
     renew: () => renewals.push(seconds),
   };
   const upload = new SlowUpload(session, "node");
   for (seconds = 0; seconds < 1000; seconds += 100) {
-    upload.outlast({ acks: seconds === 800 ? [{}] : [] });
+    upload.outlast({ acks: seconds === 800 ? [{}] : [], assignments: [], revokes: [] });
     await new Promise(setImmediate);
   }
   assert.deepEqual(renewals, [0, 100, 200, 300, 800, 900]);

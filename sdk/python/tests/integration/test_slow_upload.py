@@ -43,7 +43,7 @@ def test_an_upload_that_outlasts_the_lease_repeats_no_task(
 def test_the_lease_is_kept_for_five_minutes_after_the_streams_last_answer(monkeypatch):
     now, beats = 0, []
     monkeypatch.setattr(_slow_upload, "time", SimpleNamespace(monotonic=lambda: now))
-    session = SimpleNamespace(heartbeat=1000, waits_for_upload=lambda _: True)
+    session = SimpleNamespace(heartbeat=1000, waits_for_upload=lambda *_: True)
     session.lone_heartbeat = lambda: beats.append(now)
     upload = _slow_upload.SlowUpload(session, None, "node")
     monkeypatch.setattr(upload, "_beat", lambda _: None)

@@ -151,12 +151,11 @@ export class Session {
     this.listener?.suspect();
   }
 
-  /** A heartbeat is late, and may be waiting behind large reports. */
-  get waitsForUpload(): boolean {
+  /** Whether that share of the lease has passed, and large reports are unanswered. */
+  waitsForUpload(share: number): boolean {
     const left = this.#shared.leaseUntil - now();
-    // A heartbeat is due when two thirds of the lease are left. Once the lease is over, only the
-    // stream can show that its assignments are current.
-    return left > 0 && left < (this.#ttl * 3) / 5 && this.#outbox.isLarge;
+    // Once the lease is over, only the stream can show that its assignments are current.
+    return left > 0 && left < this.#ttl * (1 - share) && this.#outbox.isLarge;
   }
 
   warnOfSlowUpload(): void {

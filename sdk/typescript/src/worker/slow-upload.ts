@@ -20,8 +20,12 @@ export class SlowUpload {
   /** Sends a heartbeat if one is due. `message` has just arrived on the stream. */
   outlast(message: WorkResponse): void {
     const { session } = this;
-    if (message.heartbeat || message.acks.length > 0) this.#since = undefined;
-    if (this.#beating || !session.waitsForUpload) return;
+    const isAnswer = message.heartbeat || message.acks.length > 0;
+    if (isAnswer) this.#since = undefined;
+    // The stream's own heartbeat is late once two fifths of the lease have passed. An empty message
+    // hints at a full link sooner, where even a new connection takes seconds.
+    const isEmpty = !isAnswer && message.assignments.length + message.revokes.length === 0;
+    if (this.#beating || !session.waitsForUpload(isEmpty ? 1 / 5 : 2 / 5)) return;
     this.#since ??= now();
     const waited = now() - this.#since;
     if (waited > maxWait) return;
