@@ -22,18 +22,20 @@ type slowUpload struct {
 	beating bool      // one is unanswered
 }
 
-// outlastUpload sends such a heartbeat if one is due. m has just arrived on the link's stream.
+// outlastUpload sends such a heartbeat if one is due. m has just arrived on the link's stream, and
+// its assignments already belong to their attempts.
 func (s *session) outlastUpload(l *workLink, m *apiv1.WorkResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u := &l.upload
-	if m.Heartbeat || len(m.Acks) > 0 {
+	isAnswer := m.Heartbeat || len(m.Acks) > 0
+	if isAnswer {
 		u.since = time.Time{}
 	}
 	// The stream's own heartbeat is late once two fifths of the lease have passed. An empty message
 	// hints at a full link sooner, where even a new connection takes seconds.
 	dueAfter := s.ttl * 2 / 5
-	if m.SizeVT() == 0 {
+	if !isAnswer && len(m.Assignments)+len(m.Revokes) == 0 {
 		dueAfter = s.ttl / 5
 	}
 	isDue := time.Until(s.leaseUntil) < s.ttl-dueAfter
