@@ -129,7 +129,8 @@ func (m *renewal) deliver(e *Engine) {
 func (m *renewal) refuse(err error) { m.reply <- err }
 
 // Hold stops counting the silence of a session, if it exists, until release is called. It is for a
-// request of its worker that this node keeps waiting. It is safe for concurrent use.
+// request of its worker that this node keeps waiting, or a message that is still arriving. It is safe
+// for concurrent use.
 func (e *Engine) Hold(session uint64) (release func()) {
 	sess := e.sessions.find(session)
 	if sess == nil {

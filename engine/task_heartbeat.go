@@ -38,7 +38,7 @@ func (b *progressBoard) hasHeartbeats() bool {
 
 // expired returns a TimeOutTask command for each attempt that has missed its heartbeat, and stops
 // tracking it. After a pause of this process, timeouts are restarted as in sessions.expired. They
-// stand still while this node holds up a request of the worker.
+// stand still while the session is held (see Engine.Hold).
 func (b *progressBoard) expired(session uint64, now, gap time.Duration, held bool) (cmds []*fsmpb.Command) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -128,6 +128,7 @@ type server struct {
 
 	viewStreams streamCounts
 	signalTypes signaltypes.Registry
+	slowUploads slowUploads
 
 	backupMS atomic.Int64 // when it last served a backup
 }

@@ -133,6 +133,9 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 		Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()),
 		Polls: via.polls, Wait: via.wait, Sequence: hello.GetSequence(), ReportsLostLeases: hello.GetReportsLostLeases(), Pace: s.pacer.Wait,
 	}
+	if err := s.slowUploads.checkHello(h.Session); err != nil {
+		return nil, nil, err
+	}
 	lost, err := s.lostAppends(h.Session, appendCounts(hello)...)
 	if err != nil {
 		return nil, nil, err
@@ -194,6 +197,7 @@ type workerConn struct {
 var errDisconnected = errors.New("cluster: the worker closed the stream")
 
 func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1.WorkRequest) error {
+	defer w.slow.close()
 	for {
 		if err := w.out.Renew(ctx); err != nil {
 			return err
@@ -294,18 +298,12 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 	keepAlive, stop := keepAlives(ctx)
 	defer stop()
 	for {
-		beat := false
+		beat, empty := false, false
 		select {
 		case <-keepAlive:
-			if err := send(new(apiv1.WorkResponse)); err != nil {
-				return err
-			}
-			continue
+			empty = true
 		case <-w.slow.notice:
-			if err := send(new(apiv1.WorkResponse)); err != nil {
-				return err
-			}
-			continue
+			empty = true
 		case <-w.out.Ready():
 		case <-w.beat:
 			beat = true
@@ -314,6 +312,12 @@ func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) er
 				return nil
 			}
 			return context.Cause(ctx)
+		}
+		if empty {
+			if err := send(new(apiv1.WorkResponse)); err != nil {
+				return err
+			}
+			continue
 		}
 		err := w.out.Take(&o)
 		if errors.Is(err, engine.ErrSessionClosed) && w.goodbye.Load() {

@@ -5,15 +5,35 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
+
+// slowUploads knows the sessions whose stream is in a slow upload. It is safe for concurrent use.
+type slowUploads struct {
+	until sync.Map // by session, the time.Time at which its upload counts as over without another part
+}
+
+// checkHello rejects a hello that would replace a stream in the middle of an upload. The worker would
+// start that again, and one of 0.8 or earlier would do so whenever its lease runs out.
+func (u *slowUploads) checkHello(session uint64) error {
+	if until, known := u.until.Load(session); !known || time.Now().After(until.(time.Time)) {
+		return nil
+	}
+	return &fsm.Refusal{
+		Code: convert.CodeOverloaded, RetryAfterMS: time.Second.Milliseconds(),
+		Message: "a large message of this worker is still arriving on its current stream",
+	}
+}
 
 // slowMessage keeps a worker's session and stream alive while one of its messages arrives over a
 // slow link. The worker's heartbeats, and those of its tasks, wait behind that message. Its methods
 // belong to the goroutine that receives.
 type slowMessage struct {
 	eng     *engine.Engine
+	uploads *slowUploads
 	log     *slog.Logger
 	session uint64
 	worker  string
@@ -25,13 +45,14 @@ type slowMessage struct {
 
 func (s *server) newSlowMessage(eng *engine.Engine, hello *apiv1.Hello, welcome *apiv1.Welcome) *slowMessage {
 	return &slowMessage{
-		eng: eng, log: s.logger, session: welcome.Id, worker: hello.GetWorker(),
+		eng: eng, uploads: &s.slowUploads, log: s.logger, session: welcome.Id, worker: hello.GetWorker(),
 		maxGap: time.Duration(welcome.HeartbeatMs) * time.Millisecond, notice: make(chan struct{}, 1),
 	}
 }
 
 // notePart is called when another part of the message has arrived.
 func (m *slowMessage) notePart() {
+	m.uploads.until.Store(m.session, time.Now().Add(m.maxGap)) // beyond this message: another may follow
 	release := sync.OnceFunc(m.eng.Hold(m.session))
 	timer := time.AfterFunc(m.maxGap, release)
 	m.end(nil)
@@ -46,7 +67,7 @@ func (m *slowMessage) notePart() {
 }
 
 // end is called when the message is complete, or err has ended the stream. A worker of 0.8 or earlier
-// starts its upload again whenever its lease runs out, and may not say why its jobs make no progress.
+// may not say why its jobs make no progress.
 func (m *slowMessage) end(err error) {
 	if m.release == nil {
 		return
@@ -58,3 +79,6 @@ func (m *slowMessage) end(err error) {
 			"arrive: upgrade its SDK, lengthen its lease, or return less", "session", m.session, "worker", m.worker)
 	}
 }
+
+// close is called when the stream is no longer read.
+func (m *slowMessage) close() { m.uploads.until.Delete(m.session) }
