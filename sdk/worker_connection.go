@@ -43,8 +43,6 @@ type workLink struct {
 	doubted atomic.Bool   // the stream may be dead; its next message clears this
 	quiet   atomic.Bool   // nothing has arrived since a heartbeat was last due
 
-	upload slowUpload
-
 	ended chan struct{} // closed when the link, once welcomed, has stopped sending
 	err   error         // why; set before that
 }
@@ -303,9 +301,6 @@ func (s *session) receiveAll(l *workLink) error {
 		if err != nil {
 			return err
 		}
-		if !l.polling {
-			s.outlastUpload(l, m)
-		}
 	}
 }
 
@@ -322,7 +317,17 @@ func (s *session) noteStall() {
 // unconfirmed reports whether the worker needs the response to a heartbeat before it may start a
 // task. Precondition: mu is held.
 func (s *session) unconfirmed() bool {
-	return s.leaseOver() || s.leaseUntil.Add(-s.ttl).Before(s.stalledUntil)
+	return s.leaseOver() || !s.stalledUntil.IsZero()
+}
+
+// confirm handles the link's response to a heartbeat or poll that was sent at that time.
+// Precondition: mu is held.
+func (s *session) confirm(sent time.Time) {
+	if !sent.Before(s.stalledUntil) {
+		s.stalledUntil = time.Time{}
+		s.noteChange()
+	}
+	s.extend(sent)
 }
 
 // receiveBetweenHellos is receive for a message that must wait while another link's hello is

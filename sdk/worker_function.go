@@ -379,11 +379,11 @@ func (s *session) resendWrites(supported bool) {
 const maxWriteBytes = 256 << 10
 
 // takeWrites moves as many waiting writes to m as fit. Each follows the log lines of its attempt,
-// because it may end the lease. Precondition: mu is held.
-func (s *session) takeWrites(m *apiv1.WorkRequest) {
+// because it may end the lease. It returns their size. Precondition: mu is held.
+func (s *session) takeWrites(m *apiv1.WorkRequest) (size int) {
 	q := &s.journals
 	n := 0
-	for size, most := 0, s.reportsPerMessage(); n < len(q.waiting) && n < most && size < maxWriteBytes; n++ {
+	for most := s.reportsPerMessage(); n < len(q.waiting) && n < most && size < maxWriteBytes; n++ {
 		w := q.waiting[n]
 		size += w.SizeVT()
 		if !w.Suspend && w.NextInput == nil {
@@ -396,6 +396,7 @@ func (s *session) takeWrites(m *apiv1.WorkRequest) {
 	if n > 0 {
 		m.JournalWrites, q.waiting = q.waiting[:n:n], q.waiting[n:]
 	}
+	return size
 }
 
 // acknowledgeWrite handles the response to a write. Precondition: mu is held.

@@ -25,6 +25,13 @@ func (s *session) renew(sent time.Time) {
 	s.lease.Reset(left)
 }
 
+// extend is like renew, for a response that a later one may have overtaken. Precondition: mu is held.
+func (s *session) extend(sent time.Time) {
+	if sent.Add(s.ttl).After(s.leaseUntil) {
+		s.renew(sent)
+	}
+}
+
 // leaseOver reports whether the lease has run out. Precondition: mu is held.
 func (s *session) leaseOver() bool { return !s.beatsPaused && !time.Now().Before(s.leaseUntil) }
 

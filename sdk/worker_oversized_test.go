@@ -51,7 +51,7 @@ func (p *limitedProxy) SendWork(
 	return connect.NewResponse(res), nil
 }
 
-func pollThrough(t *testing.T, proxy *limitedProxy) *polledWork {
+func pollThrough(t *testing.T, proxy apiv1connect.FanfoldClient) *polledWork {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
 	client, err := NewClient(ClientConfig{Addresses: []string{"proxy.invalid:1"}, Logger: quiet})

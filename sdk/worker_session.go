@@ -82,7 +82,10 @@ type session struct {
 	leaseUntil   time.Time
 	lease        *time.Timer // fires at leaseUntil
 	beatsPaused  bool        // see pauseHeartbeats
-	stalledUntil time.Time   // see noteStall
+	stalledUntil time.Time   // see noteStall; zero once the stall is over
+
+	slow       slowUpload
+	background *backgroundUpload // nil unless one is under way
 
 	outage outage
 }
@@ -201,6 +204,12 @@ func (s *session) stopLease() {
 func (s *session) receive(m *apiv1.WorkResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.slow.note(m)
+	s.apply(m)
+}
+
+// apply is the part of receive that also holds for a response beside the link. Precondition: mu is held.
+func (s *session) apply(m *apiv1.WorkResponse) {
 	for _, ack := range m.Acks {
 		s.acknowledge(ack)
 	}
@@ -212,9 +221,7 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
 	}
 	if m.Heartbeat && !s.beatSent.IsZero() {
-		if s.beatSent.Add(s.ttl).After(s.leaseUntil) { // a later poll may have been answered first
-			s.renew(s.beatSent)
-		}
+		s.confirm(s.beatSent)
 		s.beatSent = time.Time{}
 		if s.unconfirmed() {
 			s.wakeUp()

@@ -1,90 +1,221 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
-// On a slow link, heartbeats wait behind large results on the stream. The lease would run out, which
-// stops the tasks that must not overlap, and starts the upload again on another stream. So the
-// worker sends heartbeats in requests of their own, for as long as the stream delivers messages.
+// On a slow link, heartbeats and small reports wait behind large results. The lease would run out,
+// which stops the tasks that must not overlap, and the tasks of those reports would time out and run
+// again. So the worker sends both beside its link, in requests of their own.
 
-// maxSlowUpload limits that time, because keep-alive messages do not prove that the upload advances.
-const maxSlowUpload = 5 * time.Minute
+const (
+	// maxSlowUpload limits that time, because nothing proves that the upload advances.
+	maxSlowUpload = 5 * time.Minute
+	// checksPerTTL is how often the worker looks for such an upload while reports are unanswered.
+	checksPerTTL = 15
+	// sideBeatsPerTTL is the pace of those heartbeats. They do not wait for each other: a full link
+	// loses packets, and TCP then takes longer than the lease to repeat one.
+	sideBeatsPerTTL = 8
+)
 
-// slowUpload is the state of those heartbeats. Guarded by session.mu.
+// slowUpload is the state of those requests. Guarded by session.mu.
 type slowUpload struct {
-	since   time.Time // of the first one after the stream's latest answer, or zero
-	beating bool      // one is unanswered
+	watched    bool      // a check is pending
+	heard      bool      // the link has delivered a message since the last check
+	heardAt    time.Time // of the last check that found heard set
+	since      time.Time // of the first check that found large reports after the link's last answer, or zero
+	lastBeat   time.Time
+	overtaking bool // a request with small reports is unanswered
 }
 
-// outlastUpload sends such a heartbeat if one is due. m has just arrived on the link's stream, and
-// its assignments already belong to their attempts.
-func (s *session) outlastUpload(l *workLink, m *apiv1.WorkResponse) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	u := &l.upload
-	isAnswer := m.Heartbeat || len(m.Acks) > 0
-	if isAnswer {
+// note is called for each message of the link. It reads no clock, because it is on every task's path.
+func (u *slowUpload) note(m *apiv1.WorkResponse) {
+	u.heard = true
+	if m.Heartbeat || len(m.Acks) > 0 {
 		u.since = time.Time{}
 	}
-	// The stream's own heartbeat is late once two fifths of the lease have passed. An empty message
-	// hints at a full link sooner, where even a new connection takes seconds.
-	dueAfter := s.ttl * 2 / 5
-	if !isAnswer && len(m.Assignments)+len(m.Revokes) == 0 {
-		dueAfter = s.ttl / 5
-	}
-	isDue := time.Until(s.leaseUntil) < s.ttl-dueAfter
-	// After a stall or a pause, only the stream can show that its assignments are current.
-	if !isDue || u.beating || s.unconfirmed() || s.unansweredBytes() < largeReport {
+}
+
+// watchUpload is called when a message has taken reports or journal writes of that size. The first
+// heartbeat starts with a large one, because a new connection will soon take seconds.
+// Precondition: mu is held.
+func (s *session) watchUpload(size int) {
+	if size == 0 || s.link == nil {
 		return
 	}
-	if u.since.IsZero() {
-		u.since = time.Now()
+	s.scheduleCheck()
+	if size >= largeReport && s.isSideBeatDue() {
+		s.checkUpload()
 	}
-	waited := time.Since(u.since)
-	if waited > maxSlowUpload {
+}
+
+// Precondition: mu is held.
+func (s *session) scheduleCheck() {
+	if s.slow.watched {
 		return
 	}
-	if waited > s.beat && s.worker.client.transferWarnings.isDue() {
-		s.log.Warn("the upload of a large value is slow; other results wait behind it, and their tasks' timeouts " +
-			"keep running: lower the worker's concurrency, or return less")
-	}
-	u.beating = true
-	go s.beatBeside(l, s.ttl, &apiv1.SendWorkRequest{
-		Session: s.id, Namespace: s.worker.client.cfg.Namespace,
-		Work: &apiv1.WorkRequest{Heartbeat: true}, Held: s.held(),
+	s.slow.watched = true
+	time.AfterFunc(s.ttl/checksPerTTL, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.slow.watched = false
+		s.checkUpload()
 	})
 }
 
-// unansweredBytes returns the size of the unacknowledged reports and journal writes.
 // Precondition: mu is held.
-func (s *session) unansweredBytes() (size int) {
-	for _, r := range s.reports {
-		size += r.SizeVT()
+func (s *session) isSideBeatDue() bool { return time.Since(s.slow.lastBeat) >= s.ttl/sideBeatsPerTTL }
+
+// checkUpload sends the requests that are due. Precondition: mu is held.
+func (s *session) checkUpload() {
+	u, now := &s.slow, time.Now()
+	if u.heard {
+		u.heard, u.heardAt = false, now
 	}
-	for _, w := range s.journals.all {
-		size += w.msg.SizeVT()
+	parts, size := s.unansweredParts()
+	// The next link sends the reports again, and thereby resumes the checks.
+	isCutOff := !s.connected && s.leaseOver()
+	if size < largeReport || isCutOff || s.life.Err() != nil {
+		u.since = time.Time{}
+		return
 	}
-	return size
+	s.scheduleCheck()
+	u.since = cmp.Or(u.since, now)
+	waited := now.Sub(u.since)
+	// The assignments on a stream that has stalled may be out of date, so its lease must end.
+	isStalled := !s.link.polling && now.Sub(u.heardAt) > s.ttl
+	if isStalled || s.leaseOver() || waited > maxSlowUpload {
+		return
+	}
+	if s.isSideBeatDue() {
+		u.lastBeat = now
+		go s.beatBeside(s.ttl)
+	}
+	if waited >= s.ttl/checksPerTTL && !u.overtaking {
+		s.sendSmallParts(parts)
+	}
 }
 
-// beatBeside sends one heartbeat beside the stream. After a failure, the next message causes another.
-func (s *session) beatBeside(l *workLink, limit time.Duration, q *apiv1.SendWorkRequest) {
-	ctx, cancel := context.WithTimeout(l.ctx, limit)
-	defer cancel()
-	sent := time.Now()
-	res, err := l.api.SendWork(ctx, connect.NewRequest(q))
-	if err == nil {
-		// The response overtakes the stream's revocations, so it repeats them.
-		s.receive(&apiv1.WorkResponse{Revokes: res.Msg.Revokes})
-		s.polled(nil, sent)
+// sendBeside makes one request by the route of the latest link, which may end meanwhile.
+func (s *session) sendBeside(
+	ctx context.Context, limit time.Duration, m *apiv1.WorkRequest,
+) (*apiv1.WorkResponse, error) {
+	s.mu.Lock()
+	api, q := s.link.api, s.request(m)
+	if m.Heartbeat {
+		q.Held = s.held()
 	}
+	s.mu.Unlock()
+	ctx, cancel := conn.Patiently(ctx, limit)
+	defer cancel()
+	res, err := api.SendWork(ctx, connect.NewRequest(q))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// beatBeside sends one heartbeat. It ends no stall, because it says nothing about the link's messages.
+func (s *session) beatBeside(limit time.Duration) {
+	sent := time.Now()
+	res, err := s.sendBeside(s.life, limit, &apiv1.WorkRequest{Heartbeat: true})
+	if err != nil {
+		return
+	}
+	client := s.worker.client
+	client.router.NoteDelay(time.Since(sent))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l.upload.beating = false
+	// The response overtakes the link's revocations, so it repeats them.
+	s.apply(&apiv1.WorkResponse{Revokes: res.Revokes})
+	s.extend(sent)
+	if since := s.slow.since; !since.IsZero() && time.Since(since) > s.ttl/2 && client.transferWarnings.isDue() {
+		s.log.Warn("the upload of a large value is slow; other large results wait behind it, and their tasks' " +
+			"timeouts keep running: lower the worker's concurrency, or return less")
+	}
+}
+
+// sendSmallParts sends copies of the oldest small reports and journal writes. Precondition: mu is held.
+func (s *session) sendSmallParts(unanswered []messagePart) {
+	var parts []messagePart
+	hasLarge := false
+	for _, p := range unanswered {
+		if p.size() >= largeReport {
+			hasLarge = true
+		} else if p.write != nil || s.journals.all[p.fence()] == nil { // a report follows its attempt's write
+			parts = append(parts, p)
+		}
+	}
+	// Copies of a stream's own backlog would only make that longer.
+	if len(parts) == 0 || (!hasLarge && !s.link.polling) {
+		return
+	}
+	slices.SortFunc(parts, func(a, b messagePart) int { return cmp.Compare(a.fence().index, b.fence().index) })
+	m, size := new(apiv1.WorkRequest), 0
+	for _, p := range parts {
+		if size >= largeReport {
+			break
+		}
+		size += p.size()
+		if p.write != nil {
+			m.JournalWrites = append(m.JournalWrites, p.write)
+			continue
+		}
+		m.Reports = append(m.Reports, p.report)
+		if l := s.finalLog(p.fence()); l != nil {
+			m.Logs = append(m.Logs, l)
+			size += l.SizeVT()
+		}
+	}
+	s.slow.overtaking = true
+	go s.overtake(2*s.ttl, m)
+}
+
+// overtake sends those copies. It leaves a rejection to the original, or both would be handled.
+func (s *session) overtake(limit time.Duration, m *apiv1.WorkRequest) {
+	res, _ := s.sendBeside(s.life, limit, m) // after a failure, the next check sends them again
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slow.overtaking = false
+	acks := slices.DeleteFunc(res.GetAcks(), func(ack *apiv1.Ack) bool {
+		return !ack.Accepted && ack.Code != "STALE" && ack.Code != "CANCELED"
+	})
+	s.apply(&apiv1.WorkResponse{Acks: acks})
+}
+
+// messagePart is a report or a journal write.
+type messagePart struct {
+	report *apiv1.Report
+	write  *apiv1.JournalWrite
+}
+
+func (p messagePart) size() int { return p.report.SizeVT() + p.write.SizeVT() }
+
+func (p messagePart) fence() fence { return fenceOf(cmp.Or(p.report.GetFence(), p.write.GetFence())) }
+
+// unansweredParts returns the unacknowledged parts and their size, without those that a proxy rejects.
+// Precondition: mu is held.
+func (s *session) unansweredParts() (all []messagePart, size int) {
+	for f, r := range s.reports {
+		if s.oversized[f].report != r {
+			all = append(all, messagePart{report: r})
+		}
+	}
+	for f, w := range s.journals.all {
+		if s.oversized[f].write != w.msg {
+			all = append(all, messagePart{write: w.msg})
+		}
+	}
+	for _, p := range all {
+		size += p.size()
+	}
+	return all, size
 }

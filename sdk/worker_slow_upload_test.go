@@ -33,7 +33,7 @@ func TestWorker_KeepsItsLeaseBesideAnUploadForALimitedTime(t *testing.T) {
 	}{
 		"a large result": {size: 100_000, min: 5 * time.Minute, max: 6 * time.Minute, warns: true},
 		"a small result": {size: 100, min: 14 * time.Second, max: 16 * time.Second},
-		"a revocation":   {size: 100_000, revokes: true, min: 3 * time.Second, max: 5 * time.Second},
+		"a revocation":   {size: 100_000, revokes: true, max: 5 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -98,6 +98,9 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.link, s.stalledUntil = l, time.Time{}
+	if !l.polling {
+		s.endBackgroundUpload() // the stream repeats all of it
+	}
 	s.resend()
 	s.noteResentReports()
 	s.resendWrites(w.Journals)
@@ -214,8 +217,9 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	if beat || (s.beatSent.IsZero() && s.unconfirmed()) {
 		s.addHeartbeat(m)
 	}
-	s.takeReports(m)
-	s.takeWrites(m)
+	size := s.takeReports(m)
+	size += s.takeWrites(m)
+	s.watchUpload(size)
 	if len(s.logs.all) > 0 && (beat || s.logs.due || m.Reports != nil) {
 		s.takeLogs(m)
 	}
@@ -228,7 +232,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	if s.draining && !s.drainSent {
 		m.Drain, m.Stopped, s.drainSent = true, s.stopped, true
 	}
-	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
+	if s.leaving && len(s.waiting) == 0 && s.background == nil && !s.goodbyeSent {
 		m.Goodbye, m.Unstarted = true, s.holdsOnlyUnstarted()
 	}
 	// Progress alone is not worth a message until flushInterval has passed. An empty message is sent
@@ -259,12 +263,11 @@ func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
 }
 
 // takeReports moves as many waiting reports to m as fit, each with its task's final log lines.
-// Precondition: mu is held.
-func (s *session) takeReports(m *apiv1.WorkRequest) {
-	n, size, most := 0, 0, s.reportsPerMessage()
+// It returns about their size. Precondition: mu is held.
+func (s *session) takeReports(m *apiv1.WorkRequest) (size int) {
+	n, most := 0, s.reportsPerMessage()
 	for n < len(s.waiting) && n < most && (n == 0 || size < maxReportBytes) {
 		r := s.waiting[n]
-		f := fenceOf(r.Fence)
 		size += len(r.GetResult().GetInline()) + 64
 		for _, one := range r.Items {
 			size += len(one) + 2
@@ -272,13 +275,7 @@ func (s *session) takeReports(m *apiv1.WorkRequest) {
 		for _, one := range r.Replies {
 			size += one.SizeVT()
 		}
-		if b := s.logs.take(f); b != nil {
-			if s.finalLogs == nil {
-				s.finalLogs = map[fence]*apiv1.TaskLog{}
-			}
-			s.finalLogs[f] = b.msg
-		}
-		if l := s.finalLogs[f]; l != nil {
+		if l := s.finalLog(fenceOf(r.Fence)); l != nil {
 			m.Logs = append(m.Logs, l)
 			size += proto.Size(l)
 		}
@@ -288,6 +285,18 @@ func (s *session) takeReports(m *apiv1.WorkRequest) {
 		m.Reports = s.waiting[:n:n]
 		s.waiting = s.waiting[n:]
 	}
+	return size
+}
+
+// finalLog returns the lines that go with an attempt's report, or nil. Precondition: mu is held.
+func (s *session) finalLog(f fence) *apiv1.TaskLog {
+	if b := s.logs.take(f); b != nil {
+		if s.finalLogs == nil {
+			s.finalLogs = map[fence]*apiv1.TaskLog{}
+		}
+		s.finalLogs[f] = b.msg
+	}
+	return s.finalLogs[f]
 }
 
 // pauseHeartbeats stops the heartbeats of an idle worker while the simulated network is stable, and
@@ -402,16 +411,17 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		p.hello = m.Hello
 		return nil
 	}
+	s := p.session
+	s.joinBackgroundUpload(m)
 	size := m.SizeVT()
 	hasItems := len(m.Reports) == 1 && m.Reports[0].Items != nil
 	divisible := countParts(m) > 1 || hasItems
-	s := p.session
 	client := s.worker.client
 	if divisible && (size > p.sendMax || client.router.IsTooSlowFor(size)) {
 		return p.sendInParts(m)
 	}
 	s.mu.Lock()
-	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: client.cfg.Namespace, Work: m}
+	q := s.request(m)
 	s.mu.Unlock()
 	send := func(ctx context.Context) error {
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
@@ -421,7 +431,13 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	began := time.Now()
-	err := client.router.SendWork(p.ctx, p.base, size, send)
+	var err error
+	if size < largeReport || !hasLargePart(m) {
+		err = client.router.SendWork(p.ctx, p.base, size, send)
+	} else if err = client.router.SendWorkOnce(p.ctx, p.base, size, send); errors.Is(err, wire.ErrSilent) {
+		s.startBackgroundUpload(m)
+		return p.Send(m)
+	}
 	if errors.Is(err, wire.ErrSilent) && client.router.IsTooSlowFor(size) {
 		client.noteRetriedTransfer(uploadCall.transfer, began, err)
 	}
@@ -439,6 +455,11 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	return p.Send(m)
+}
+
+// request returns the SendWork request for a message. Precondition: mu is held.
+func (s *session) request(m *apiv1.WorkRequest) *apiv1.SendWorkRequest {
+	return &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
 }
 
 // countParts counts what can make a message large.
@@ -471,14 +492,12 @@ func (p *polledWork) CloseRequest() error {
 	return nil
 }
 
-// polled renews the lease from the time at which a successful poll or other request was sent, and
-// revokes the attempts that it reported lost.
+// polled renews the lease from the time at which a successful poll was sent, and revokes the
+// attempts that it reported lost.
 func (s *session) polled(lost []*apiv1.Fence, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if sent.Add(s.ttl).After(s.leaseUntil) {
-		s.renew(sent)
-	}
+	s.confirm(sent)
 	for _, f := range lost {
 		s.revoke(fenceOf(f), ErrLeaseLost)
 	}

@@ -1,6 +1,7 @@
 package sdktest_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -23,6 +24,8 @@ const (
 // slowLink is a modem's uplink: the packets of all connections wait in one queue.
 type slowLink struct {
 	window int // how many packets one connection can have in the queue
+	// streamOnly makes the worker like one of release 0.8, which sends nothing beside its stream.
+	streamOnly bool
 
 	mu     sync.Mutex
 	freeAt time.Time
@@ -39,6 +42,11 @@ func (l *slowLink) enqueue(size int) time.Time {
 func (l *slowLink) carry(cfg *sdk.ClientConfig) {
 	dial := cfg.Dialer
 	cfg.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+		select {
+		case <-time.After(time.Until(l.enqueue(0))): // the handshake
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
@@ -64,6 +72,9 @@ type slowConn struct {
 }
 
 func (c *slowConn) Write(p []byte) (int, error) {
+	if c.link.streamOnly && bytes.Contains(p, []byte("/SendWork ")) {
+		return 0, net.ErrClosed
+	}
 	for data := range slices.Chunk(slices.Clone(p), packetBytes) {
 		select {
 		case c.packets <- packet{data, c.link.enqueue(len(data))}:
@@ -142,6 +153,47 @@ func TestSlowLink_AnUploadThatOutlastsTheLeaseRepeatsNoTask(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlowLink_AHelloDoesNotRestartAnUpload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		client := c.Client()
+		c.ConfigureClients((&slowLink{window: 1, streamOnly: true}).carry)
+		c.StartWorker(sdk.WorkerConfig{}, largeResult)
+		job, err := largeResult.Submit(t.Context(), client, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(35 * time.Second)
+		if got := attemptsOf(t, client, job.ID()); !slices.Equal(got, []string{"SUCCESS"}) {
+			t.Errorf("attempts %q", got)
+		}
+	})
+}
+
+func TestSlowLink_ASmallResultOvertakesLargeOnes(t *testing.T) {
+	short := sdk.NewTask("short", func(context.Context, int) (int, error) { return 1, nil }, sdk.Timeout(time.Second))
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		client := c.Client()
+		c.ConfigureClients((&slowLink{window: 10}).carry)
+		c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 8}}, largeResult, short)
+		for range 2 {
+			if _, err := largeResult.Submit(t.Context(), client, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(3 * time.Second)
+		job, err := short.Submit(t.Context(), client, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(70 * time.Second)
+		if got := attemptsOf(t, client, job.ID()); !slices.Equal(got, []string{"SUCCESS"}) {
+			t.Errorf("attempts %q", got)
+		}
+	})
 }
 
 func TestSlowLink_AWorkerThatIsCutOffInAnUploadLosesItsLease(t *testing.T) {

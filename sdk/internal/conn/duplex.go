@@ -2,7 +2,6 @@ package conn
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -46,11 +45,7 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 		go s.watch(t.stability, func(ctx context.Context) error { return t.ping(ctx, r) })
 	}
 	own := r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		below := got.Conn
-		if secured, ok := below.(*tls.Conn); ok {
-			below = secured.NetConn()
-		}
-		if conn, ok := below.(*ownConn); ok {
+		if conn, ok := ownConnOf(got.Conn); ok {
 			conn.request.Store(&r.Body)
 		}
 	}}))

@@ -58,6 +58,7 @@ type Router struct {
 	transport  *transport   // set by NewHTTPClient; nil if the program has its own HTTP client
 	bodyLimit  bodyLimit
 	uplink     uplink
+	delay      atomic.Pointer[delay] // see NoteDelay
 
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host

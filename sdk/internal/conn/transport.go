@@ -3,6 +3,7 @@ package conn
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -28,6 +29,7 @@ type transport struct {
 	shared, submits, streams *http.Transport
 	// for hosts that may not speak HTTP/2: proxies, and those that have not responded yet
 	plain     *http.Transport
+	patient   *http.Transport // see Patiently
 	stability *Stability
 	route     *Router
 	bodies    sync.Pool // of *[]byte, for the bodies of submissions
@@ -60,7 +62,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := timeout.Context(ctx, dialTimeout)
+		ctx, cancel := timeout.Context(ctx, dialLimit(ctx))
 		defer cancel()
 		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
@@ -76,6 +78,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 		submits:   newHTTP1(dial, sendBuffer, cfg.Submits),
 		streams:   newHTTP1(dial, 16<<10, cfg.Submits),
 		plain:     newHTTP1(dial, 16<<10, 2*cfg.Polls),
+		patient:   newHTTP1(dial, 16<<10, patientIdle),
 		stability: router.cfg.Stability,
 		route:     router,
 	}
@@ -83,6 +86,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 		t.shared.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP2)
 		t.submits.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP1)
 		t.streams.DialTLSContext, t.plain.DialTLSContext = t.submits.DialTLSContext, t.submits.DialTLSContext
+		t.patient.DialTLSContext = t.submits.DialTLSContext
 	}
 	// Nodes never redirect. A proxy might, possibly to plain HTTP.
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -99,7 +103,7 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := timeout.Context(ctx, dialTimeout)
+		ctx, cancel := timeout.Context(ctx, dialLimit(ctx))
 		defer cancel()
 		return folder.Dialed(ctx, conn, address, protocol)
 	}
@@ -111,10 +115,24 @@ type ownConn struct {
 	net.Conn
 	release func() bool
 	request atomic.Pointer[io.ReadCloser] // the request body of a stream, which must be closed explicitly
+	// uploading is set while a large request has no response.
+	uploading atomic.Bool
+}
+
+// ownConnOf returns the ownConn below a connection of the transport.
+func ownConnOf(conn net.Conn) (own *ownConn, ok bool) {
+	if secured, ok := conn.(*tls.Conn); ok {
+		conn = secured.NetConn()
+	}
+	own, ok = conn.(*ownConn)
+	return own, ok
 }
 
 func (c *ownConn) Close() error {
 	c.release()
+	if tcp, ok := c.Conn.(*net.TCPConn); ok && c.uploading.Load() {
+		_ = tcp.SetLinger(0) // or the system would still send the rest, and fill a slow link with it
+	}
 	if body := c.request.Load(); body != nil {
 		_ = (*body).Close() // the transport reports a closed connection only after the body ends (golang/go#62447)
 	}
@@ -161,6 +179,8 @@ func newHTTP1(dial dialer, writeBuffer, idle int) *http.Transport {
 func (t *transport) choose(r *http.Request) *http.Transport {
 	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
 	switch {
+	case isPatient(r.Context()):
+		return t.patient
 	case is(apiv1connect.FanfoldSubmitJobsProcedure), is(apiv1connect.FanfoldSubmitStreamProcedure):
 		return t.submits
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure),
@@ -180,6 +200,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		// Behind a proxy, a ping could reach another node, so keep-alive messages replace it.
 		p, _ := t.route.pathTo(r.URL.Host)
 		return t.duplex(r, by, !p.proxied || r.Header.Get(wire.KeepAliveHeader) == "")
+	case (by == t.plain || by == t.patient) && r.ContentLength >= largeRequest:
+		return sendLarge(by, r)
 	case by != t.submits:
 		return by.RoundTrip(r)
 	case strings.HasSuffix(r.URL.Path, apiv1connect.FanfoldSubmitStreamProcedure):
@@ -218,4 +240,5 @@ func (t *transport) CloseIdleConnections() {
 	t.submits.CloseIdleConnections()
 	t.streams.CloseIdleConnections()
 	t.plain.CloseIdleConnections()
+	// The patient connections stay: on a full link, a new one would take seconds.
 }

@@ -38,6 +38,9 @@ func (r *Router) Try(
 		timeout += r.timeoutOfTry(base, n) - TryTimeout
 	}
 	allowance, worthwhile := r.uplink.begin(resultBytes)
+	if resultBytes >= largeRequest && (n > 0 || allowance > 0) {
+		ctx = r.apart(ctx, base)
+	}
 	began := time.Now()
 	try, cancel := context.WithTimeout(ctx, max(timeout, allowance))
 	defer cancel()

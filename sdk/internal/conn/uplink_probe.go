@@ -78,7 +78,7 @@ func (r *Router) probeDuring(try context.Context, base string, size int) {
 
 // probeUplink sends one probe, and returns its duration.
 func (r *Router) probeUplink(base string, size int) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(r.life, probeTimeout)
+	ctx, cancel := context.WithTimeout(r.apart(r.life, base), probeTimeout)
 	defer cancel()
 	request := paddedStatusRequest(size)
 	began := time.Now()

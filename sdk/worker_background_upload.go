@@ -1,0 +1,190 @@
+package sdk
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
+)
+
+// A polling worker's requests have short timeouts, so that a frozen node holds up no report. On a slow
+// link, a large report would never meet them. So after its first timeout it is uploaded in the
+// background, where nothing small waits behind it. It gets one patient request. That one may be
+// lost, so short duplicates follow at growing intervals.
+
+const (
+	patientTimeout = 2 * time.Minute // a node waits no longer for the body of a request
+	// An upload or a heartbeat that takes longer shows a slow link. It is also the first interval.
+	quickRequest = time.Second
+	// The cluster repeats a task that is not reported 20 s after its timeout.
+	maxDuplicateInterval = 15 * time.Second
+)
+
+// backgroundUpload belongs to the session, because a full link can break one workLink after another.
+// Guarded by session.mu.
+type backgroundUpload struct {
+	queue    []queuedPart  // the first is under way
+	lastTook time.Duration // of the previous part; 0 before the first has passed
+	cancel   context.CancelFunc
+}
+
+type queuedPart struct {
+	messagePart
+	log *apiv1.TaskLog // of a report; may be nil
+}
+
+// hasLargePart reports whether a background upload could take something from m. It takes nothing from
+// a goodbye, which would end the session first.
+func hasLargePart(m *apiv1.WorkRequest) bool {
+	isLargeReport := func(r *apiv1.Report) bool { return r.SizeVT() >= largeReport }
+	isLargeWrite := func(w *apiv1.JournalWrite) bool { return w.SizeVT() >= largeReport }
+	hasOne := slices.ContainsFunc(m.Reports, isLargeReport) || slices.ContainsFunc(m.JournalWrites, isLargeWrite)
+	return hasOne && !m.Goodbye
+}
+
+// startBackgroundUpload takes the large parts out of a message that has timed out.
+func (s *session) startBackgroundUpload(m *apiv1.WorkRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.background == nil {
+		ctx, cancel := context.WithCancel(s.life)
+		s.background = &backgroundUpload{cancel: cancel}
+		go s.uploadAll(ctx, s.background)
+	}
+	s.takeLargeParts(m, true)
+}
+
+// joinBackgroundUpload takes the parts out of a new message that are already queued. While the link is
+// slow, it takes the other large ones too.
+func (s *session) joinBackgroundUpload(m *apiv1.WorkRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if b := s.background; b != nil {
+		s.takeLargeParts(m, b.lastTook == 0 || b.lastTook > quickRequest)
+	}
+}
+
+// Precondition: mu is held, and there is a background upload.
+func (s *session) takeLargeParts(m *apiv1.WorkRequest, takesNew bool) {
+	b := s.background
+	take := func(p messagePart) bool {
+		isQueued := slices.ContainsFunc(b.queue, func(q queuedPart) bool { return q.messagePart == p })
+		if !isQueued && (!takesNew || p.size() < largeReport) {
+			return false
+		}
+		next := queuedPart{messagePart: p}
+		if i := slices.Index(m.Logs, s.finalLogs[p.fence()]); i >= 0 && p.report != nil {
+			next.log = m.Logs[i]
+			m.Logs = slices.Concat(m.Logs[:i], m.Logs[i+1:])
+		}
+		if !isQueued {
+			b.queue = append(b.queue, next)
+		}
+		return true
+	}
+	takeReport := func(r *apiv1.Report) bool { return take(messagePart{report: r}) }
+	takeWrite := func(w *apiv1.JournalWrite) bool { return take(messagePart{write: w}) }
+	m.Reports = slices.DeleteFunc(m.Reports, takeReport)
+	m.JournalWrites = slices.DeleteFunc(m.JournalWrites, takeWrite)
+}
+
+// endBackgroundUpload drops the queue, if there is one. Precondition: mu is held.
+func (s *session) endBackgroundUpload() {
+	if s.background == nil {
+		return
+	}
+	s.background.cancel()
+	s.background = nil
+	s.wakeUp() // a goodbye may be waiting
+}
+
+// uploadAll runs until the background upload has ended.
+func (s *session) uploadAll(ctx context.Context, b *backgroundUpload) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.background == b && len(b.queue) > 0 {
+		p, began := b.queue[0], time.Now()
+		interval := min(max(b.lastTook, quickRequest), maxDuplicateInterval)
+		s.mu.Unlock()
+		res, err := s.upload(ctx, p.message(), interval)
+		s.mu.Lock()
+		b.lastTook = time.Since(began)
+		switch {
+		case s.background != b:
+		case err == nil:
+			b.queue = b.queue[1:]
+			s.slow.note(res)
+			s.apply(res)
+		case b.lastTook >= patientTimeout: // the others may pass
+			b.queue = append(b.queue[1:], p)
+		default:
+			s.requeue(b.queue)
+			b.queue = nil
+		}
+	}
+	if s.background == b {
+		s.endBackgroundUpload()
+	}
+}
+
+func (p queuedPart) message() *apiv1.WorkRequest {
+	if p.write != nil {
+		return &apiv1.WorkRequest{JournalWrites: []*apiv1.JournalWrite{p.write}}
+	}
+	m := &apiv1.WorkRequest{Reports: []*apiv1.Report{p.report}}
+	if p.log != nil {
+		m.Logs = []*apiv1.TaskLog{p.log}
+	}
+	return m
+}
+
+// requeue gives parts back to the link, which knows what to do about an error. Precondition: mu is held.
+func (s *session) requeue(parts []queuedPart) {
+	for _, p := range parts {
+		if p.write != nil {
+			s.journals.waiting = append(s.journals.waiting, p.write)
+		} else {
+			s.waiting = append(s.waiting, p.report)
+		}
+	}
+}
+
+// upload returns the first response to the patient request or a duplicate, or the patient request's error.
+func (s *session) upload(
+	ctx context.Context, m *apiv1.WorkRequest, interval time.Duration,
+) (*apiv1.WorkResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answered, failed := make(chan *apiv1.WorkResponse), make(chan error, 1)
+	send := func(limit time.Duration) error {
+		res, err := s.sendBeside(ctx, limit, m)
+		if err != nil {
+			return err
+		}
+		select {
+		case answered <- res:
+		case <-ctx.Done():
+		}
+		return nil
+	}
+	go func() { failed <- send(patientTimeout) }()
+	client := s.worker.client
+	for began := time.Now(); ; {
+		select {
+		case res := <-answered:
+			return res, nil
+		case err := <-failed:
+			return nil, cmp.Or(err, ctx.Err())
+		case <-time.After(interval):
+		}
+		interval = min(2*interval, maxDuplicateInterval)
+		client.noteRetriedTransfer(uploadCall.transfer, began, wire.ErrSilent)
+		if client.router.Delay() < quickRequest { // otherwise the patient request is filling the link
+			go send(min(interval, conn.TryTimeout))
+		}
+	}
+}

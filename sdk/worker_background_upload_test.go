@@ -1,0 +1,211 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+const lostRequest = time.Hour
+
+// slowProxy acknowledges each message after a time that depends on its large part.
+type slowProxy struct {
+	apiv1connect.FanfoldClient
+	// large is asked for the nth request with a large part, from 1.
+	large func(n int, index uint64) (time.Duration, error)
+	small time.Duration
+	began time.Time
+
+	mu     sync.Mutex
+	tries  int
+	passed map[uint64]time.Duration // by the index of the fence
+	logs   int
+}
+
+func (p *slowProxy) SendWork(
+	ctx context.Context, request *connect.Request[apiv1.SendWorkRequest],
+) (*connect.Response[apiv1.WorkResponse], error) {
+	m := request.Msg.Work
+	res := &apiv1.WorkResponse{Heartbeat: m.Heartbeat}
+	for _, r := range m.Reports {
+		res.Acks = append(res.Acks, &apiv1.Ack{Fence: r.Fence, Accepted: true})
+	}
+	for _, w := range m.JournalWrites {
+		res.Acks = append(res.Acks, &apiv1.Ack{Fence: w.Fence, JournalWrite: w.Sequence, Accepted: true})
+	}
+	needs, logs := p.small, len(m.Logs)
+	var err error
+	if m.SizeVT() >= largeReport {
+		p.mu.Lock()
+		p.tries++
+		needs, err = p.large(p.tries, res.Acks[0].Fence.Index)
+		p.mu.Unlock()
+	}
+	select {
+	case <-time.After(needs):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.logs += logs
+	for _, ack := range res.Acks {
+		p.passed[ack.Fence.Index] = time.Since(p.began)
+	}
+	return connect.NewResponse(res), nil
+}
+
+// wantPassed checks when the part with that index has passed.
+func (p *slowProxy) wantPassed(t *testing.T, index uint64, latest time.Duration) {
+	t.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at, ok := p.passed[index]; !ok || at > latest {
+		t.Errorf("part %d: passed %v at %v, want it by %v", index, ok, at, latest)
+	}
+}
+
+// pollSlowly returns a welcomed session that sends through the proxy until the test ends.
+func pollSlowly(t *testing.T, proxy *slowProxy) *session {
+	proxy.began, proxy.passed = time.Now(), map[uint64]time.Duration{}
+	polled := pollThrough(t, proxy)
+	s := polled.session
+	l := &workLink{stream: polled, api: proxy, polling: true, ctx: polled.ctx}
+	s.welcome(l, &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true, Journals: true}, time.Now())
+	ended := make(chan error)
+	go func() {
+		for s.life.Err() == nil {
+			_ = s.sendAll(l, ended) // a new link would repeat the reports
+			time.Sleep(100 * time.Millisecond)
+			s.mu.Lock()
+			s.resend()
+			s.mu.Unlock()
+		}
+	}()
+	t.Cleanup(func() {
+		s.end()
+		close(ended)
+		s.stopLease()
+		time.Sleep(time.Minute) // the timers of the requests must end
+	})
+	return s
+}
+
+func (s *session) postResult(index uint64, size int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := fence{index: index}
+	if s.finalLogs == nil {
+		s.finalLogs = map[fence]*apiv1.TaskLog{}
+	}
+	s.finalLogs[f] = &apiv1.TaskLog{Fence: f.proto()}
+	result := &apiv1.Report_Result{Result: &apiv1.Value{Inline: make([]byte, size)}}
+	s.post(f, &apiv1.Report{Fence: f.proto(), Task: &apiv1.Task{}, Outcome: result})
+}
+
+func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &slowProxy{small: 3 * time.Second} // longer than the usual timeout
+		proxy.large = func(int, uint64) (time.Duration, error) { return 40 * time.Second, nil }
+		s := pollSlowly(t, proxy)
+		s.postResult(1, 200_000)
+		time.Sleep(10 * time.Second)
+		write := &apiv1.JournalWrite{Fence: &apiv1.Fence{Index: 2}, Sequence: 1}
+		write.NextInput = &apiv1.Value{Inline: make([]byte, 200_000)}
+		a := &attempt{session: s, fence: fenceOf(write.Fence)}
+		s.queueWrite(&journalWrite{attempt: a, msg: write, answered: make(chan struct{})})
+		s.postResult(3, 100)
+		for range 80 {
+			time.Sleep(time.Second)
+			if s.check(s.leaseOver) {
+				t.Fatalf("the lease is over after %v", time.Since(proxy.began))
+			}
+		}
+		proxy.wantPassed(t, 1, 43*time.Second)
+		proxy.wantPassed(t, 2, 83*time.Second)
+		proxy.wantPassed(t, 3, 17*time.Second)
+		proxy.mu.Lock()
+		defer proxy.mu.Unlock()
+		if proxy.tries > 4 {
+			t.Errorf("%d requests have shared the link for two uploads", proxy.tries)
+		}
+	})
+}
+
+func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
+	for name, test := range map[string]struct {
+		large func(n int, index uint64) (time.Duration, error)
+		index uint64
+		by    time.Duration
+	}{
+		"a frozen node gets two": {index: 2, by: 4 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
+			return map[bool]time.Duration{true: lostRequest}[n <= 2], nil
+		}},
+		"a duplicate fails": {index: 1, by: 23 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
+			if n > 2 {
+				return 0, errors.New("bad gateway")
+			}
+			return 20 * time.Second, nil
+		}},
+		"the long request fails": {index: 2, by: 3 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
+			if n == 2 {
+				return 0, errors.New("bad gateway")
+			}
+			return map[bool]time.Duration{true: lostRequest}[n == 1], nil
+		}},
+		"one never passes": {index: 2, by: 125 * time.Second, large: func(_ int, i uint64) (time.Duration, error) {
+			return map[bool]time.Duration{true: lostRequest}[i == 1], nil
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				proxy := &slowProxy{large: test.large}
+				s := pollSlowly(t, proxy)
+				s.postResult(1, 200_000)
+				s.postResult(2, 200_000)
+				time.Sleep(test.by + time.Second)
+				proxy.wantPassed(t, test.index, test.by)
+				proxy.mu.Lock()
+				defer proxy.mu.Unlock()
+				if proxy.logs != len(proxy.passed) {
+					t.Errorf("%d logs have passed with %d reports", proxy.logs, len(proxy.passed))
+				}
+			})
+		})
+	}
+}
+
+func TestBackgroundUpload_HoldsUpAGoodbyeUntilAStreamTakesOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &slowProxy{large: func(int, uint64) (time.Duration, error) { return lostRequest, nil }}
+		polled := pollThrough(t, proxy)
+		s := polled.session
+		defer time.Sleep(time.Minute) // the timers of the requests must end
+		defer s.end()
+		welcome := &apiv1.Welcome{Session: 1, TtlMs: 15_000, Resumed: true}
+		proxy.small = lostRequest
+		s.welcome(&workLink{api: proxy, polling: true}, welcome, time.Now())
+		s.postResult(1, 200_000)
+		s.startBackgroundUpload(s.take(false))
+		s.check(func() bool { s.leaving = true; return true })
+		if m := s.take(true); m.Goodbye {
+			t.Error("the goodbye overtakes the result")
+		}
+		s.welcome(&workLink{api: proxy}, welcome, time.Now())
+		m := s.take(false)
+		if !m.GetGoodbye() || len(m.Reports) != 1 {
+			t.Errorf("the stream begins with %.100v", m)
+		}
+	})
+}
