@@ -8,7 +8,9 @@ import threading
 import time
 from typing import Protocol
 
+from ._background_upload import BackgroundUpload
 from ._errors import Error
+from ._patient import PatientRequests, start
 from ._polling import Polling
 from ._proxy_pause import ProxyPause
 from ._session import RELEASES, Message, Session
@@ -62,11 +64,19 @@ class Connection(threading.Thread):
         self._proxy_pause = ProxyPause()
         self._warned_alone = False
         self._proxy = ""  # the address of the latest welcomed channel, if that is a proxy
+        self._patient = PatientRequests(nodes)
+        self._slow_upload = SlowUpload(session, self._patient)
+        self._background = BackgroundUpload(session, self._patient)
 
     def run(self) -> None:
+        ended = threading.Event()
+        start(lambda: self._slow_upload.watch(ended))
         try:
             self._reconnect()
         finally:
+            ended.set()
+            with self._session.lock:
+                self._background.end()
             self._replace(None)
 
     def _replace(self, welcomed: Channel | None) -> None:
@@ -146,13 +156,13 @@ class Connection(threading.Thread):
 
     def _connect_as(self, release: tuple[int, int], node: str, proxied: bool) -> None:
         nodes, now = self._nodes, time.monotonic()
-        proxy = node if proxied else ""
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
-            self._serve(Polling(nodes, node, self._session), release, proxy)
+            polling = Polling(nodes, node, self._session, self._patient, self._background)
+            self._serve(polling, release, node, proxied)
             return
         stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
-            self._serve(stream, release, proxy, SlowUpload(self._session, nodes, node))
+            self._serve(stream, release, node, proxied)
         except Lost:
             if proxied and not stream.answered:
                 nodes.routes.buffered[node] = now
@@ -162,13 +172,7 @@ class Connection(threading.Thread):
                 raise
             nodes.routes.buffered[node] = now  # such as after 411, for a request without a length
 
-    def _serve(
-        self,
-        channel: Channel,
-        release: tuple[int, int],
-        proxy: str,
-        upload: SlowUpload | None = None,  # of a stream
-    ) -> None:
+    def _serve(self, channel: Channel, release: tuple[int, int], node: str, proxied: bool) -> None:
         session = self._session
         sender = threading.Thread(
             target=self._send, args=(channel,), name="fanfold-sender", daemon=True
@@ -182,9 +186,9 @@ class Connection(threading.Thread):
             message = channel.receive()
             with session.lock:
                 session.welcome(message.get("welcome", {}), sent)
-                self._channel = channel
+                self._adopt(channel, node)
             self._replace(channel)
-            self._proxy = proxy
+            self._proxy = node if proxied else ""
             channel.silence(session.heartbeat + 3.0)
             self._tries, self._alone_since = 0, None
             self._proxy_pause.welcomed()
@@ -193,8 +197,6 @@ class Connection(threading.Thread):
                 with session.lock:
                     if not session.receive(message):
                         return
-                    if upload:
-                        upload.outlast(message)
                 message = channel.receive()
         except Refused:
             if (
@@ -213,6 +215,13 @@ class Connection(threading.Thread):
             if len(self._unanswered) > _UNANSWERED_MAX:
                 self._unanswered.pop(0).close()
 
+    def _adopt(self, welcomed: Channel, node: str) -> None:
+        self._channel = welcomed
+        self._patient.node = node
+        self._slow_upload.polls = isinstance(welcomed, Polling)
+        if not self._slow_upload.polls:
+            self._background.end()  # the stream repeats all of it
+
     def _send(self, channel: Channel) -> None:
         session = self._session
         while True:
@@ -223,6 +232,8 @@ class Connection(threading.Thread):
                 if not (message := session.next_message(now)):
                     session.lock.wait(max(0.001, session.next_due() - now))
                     continue
+                if "reports" in message:
+                    self._slow_upload.note_reports(now)
             try:
                 channel.send(message)
             except (Lost, Refused, Error, ValueError):

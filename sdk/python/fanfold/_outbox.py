@@ -28,12 +28,18 @@ _STALLED_WARNING = (
     "responds; on a slow link, lower the worker's concurrency, or return less"
 )
 _SLOW_WARNING = (
-    "the upload of the result of job %s is slow; other results wait behind it, and their tasks' "
-    "timeouts keep running: lower the worker's concurrency, or return less"
+    "the upload of the result of job %s is slow; other large results wait behind it, and their "
+    "tasks' timeouts keep running: lower the worker's concurrency, or return less"
 )
 
 
-class _Report:
+def _is_final(ack: dict[str, Any]) -> bool:
+    return bool(ack.get("accepted")) or ack.get("code") in ("STALE", "CANCELED")
+
+
+class Entry:
+    """A report, until it is acknowledged."""
+
     def __init__(self, report: dict[str, Any], log: dict[str, Any] | None) -> None:
         self.report = report
         self.log = log  # travels in the same message, and is applied before the report
@@ -49,16 +55,18 @@ class Outbox:
     """The worker's lock guards it."""
 
     def __init__(self) -> None:
-        self.unanswered: dict[Fence, _Report] = {}
-        self.unsent: list[_Report] = []
-        self._deferred: list[_Report] = []  # the leader asked for them later
-        self._oversized: set[_Report] = set()  # see set_aside
+        self.unanswered: dict[Fence, Entry] = {}
+        self.unsent: list[Entry] = []
+        self.uploading: list[Entry] = []  # see BackgroundUpload
+        self.took_much = False  # for the latest message
+        self._deferred: list[Entry] = []  # the leader asked for them later
+        self._oversized: set[Entry] = set()  # see set_aside
         self._warning_due = -math.inf
 
     def post(self, fence: Fence, report: dict[str, Any], log: dict[str, Any] | None = None) -> None:
         if replaced := self.unanswered.get(fence):
             self._oversized.discard(replaced)
-        self.unanswered[fence] = entry = _Report(report, log)
+        self.unanswered[fence] = entry = Entry(report, log)
         self.unsent.append(entry)
 
     def resend_all(self) -> None:
@@ -107,14 +115,45 @@ class Outbox:
                 continue
             entry.first_welcome = min(entry.first_welcome, now)
             if now - entry.first_welcome >= _WARN_AFTER:
-                self._warn(_STALLED_WARNING, entry.report)
+                self.warn_of_stalled_upload(entry)
 
     def is_large(self) -> bool:
         """Whether the unanswered reports could hold up a heartbeat on a slow link."""
-        return sum(entry.size for entry in self.unanswered.values()) >= _LARGE_REPORT
+        return sum(entry.size for entry in self._deliverable()) >= _LARGE_REPORT
+
+    def _deliverable(self) -> list[Entry]:
+        return [entry for entry in self.unanswered.values() if entry not in self._oversized]
+
+    def has_large_report(self) -> bool:
+        return any(entry.size >= _LARGE_REPORT for entry in self._deliverable())
+
+    def large_among(self, reports: list[dict[str, Any]]) -> list[Entry]:
+        sent = {id(report) for report in reports}
+        entries = [entry for entry in self.unanswered.values() if id(entry.report) in sent]
+        return [entry for entry in entries if entry.size >= _LARGE_REPORT]
+
+    def oldest_small(self) -> list[Entry]:
+        """As many small reports as pass a slow link together."""
+        chosen, size = [], 0
+        for entry in self._deliverable():
+            if entry.size < _LARGE_REPORT and size < _LARGE_REPORT:
+                chosen.append(entry)
+                size += entry.size
+        return chosen
+
+    def final_acks(self, copied: list[Entry], acks: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Leaves the rejection of a copy to its original, or both would be handled."""
+        return [
+            ack
+            for ack in acks
+            if _is_final(ack) and self.unanswered.get(fence_of(ack["fence"])) in copied
+        ]
+
+    def warn_of_stalled_upload(self, entry: Entry) -> None:
+        self._warn(_STALLED_WARNING, entry.report)
 
     def warn_of_slow_upload(self) -> None:
-        largest = max(self.unanswered.values(), key=lambda entry: entry.size)
+        largest = max(self._deliverable(), key=lambda entry: entry.size)
         self._warn(_SLOW_WARNING, largest.report)
 
     def _warn(self, warning: str, report: dict[str, Any]) -> None:
@@ -131,6 +170,7 @@ class Outbox:
         while n < min(len(self.unsent), _MESSAGE_REPORTS) and size < _MESSAGE_BYTES:
             size += self.unsent[n].size
             n += 1
+        self.took_much = size >= _LARGE_REPORT
         taken, self.unsent = self.unsent[:n], self.unsent[n:]
         return [r.report for r in taken], [r.log for r in taken if r.log]
 
@@ -146,7 +186,7 @@ class Outbox:
             self._deferred.append(entry)
             return
         del self.unanswered[fence]
-        if ack.get("accepted") or code in ("STALE", "CANCELED"):
+        if _is_final(ack):
             return
         why = f"{code}: {ack.get('message')}"
         _log.warning("report rejected: %s", why)

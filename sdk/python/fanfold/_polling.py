@@ -9,6 +9,8 @@ import json
 import socket
 import time
 
+from ._background_upload import BackgroundUpload
+from ._patient import PatientRequests
 from ._session import Message, Session
 from ._wire import TRY_TIMEOUT, Lost, Nodes, Refused
 
@@ -37,8 +39,16 @@ class Polling:
     A failed request breaks it like a stream, and the next hello repeats whatever was lost.
     """
 
-    def __init__(self, nodes: Nodes, node: str, session: Session) -> None:
+    def __init__(
+        self,
+        nodes: Nodes,
+        node: str,
+        session: Session,
+        patient: PatientRequests,
+        background: BackgroundUpload,
+    ) -> None:
         self._nodes, self._node, self._session = nodes, node, session
+        self._patient, self._background = patient, background
         self._connections: dict[str, http.client.HTTPConnection] = {}  # by method
         # Polls that have timed out. The leader would take their closing for the worker's death.
         self._stalled: list[http.client.HTTPConnection] = []
@@ -51,16 +61,23 @@ class Polling:
             self._hello = message["hello"]
             return
         session = self._session
-        request = {"session": session.id, "namespace": self._hello["namespace"], "work": message}
+        message = self._background.take(message, timed_out=False)
+        request = session.request(message)
         logs, reports = message.get("logs", []), message.get("reports", [])
         size = len(json.dumps(request))
         divisible = len(logs) + len(reports) > 1
         if divisible and (size > _REQUEST_MAX or self._nodes.uplink.is_too_slow_for(size)):
             self._send_in_parts(message)
             return
-        call = functools.partial(self._send_work, request)
+        is_large = bool(self._background.large_reports(message))
+        call = functools.partial(self._send_work, request, 1 if is_large else _TRIES)
         try:
             response = self._nodes.body_limit.confirm(size, call) if reports else call()
+        except Lost as e:
+            if not is_large or not isinstance(e.__cause__, socket.timeout):
+                raise
+            self.send(self._background.take(message, timed_out=True))
+            return
         except Refused as e:
             has_lines = any(log["lines"] for log in logs)
             if e.error._proxy_status != 413 or not (divisible or reports or has_lines):
@@ -73,18 +90,18 @@ class Polling:
         with session.lock:
             session.receive(response)
 
-    def _send_work(self, request: Message) -> Message:
+    def _send_work(self, request: Message, tries: int) -> Message:
         """Repeats a request once if a backend is down.
 
         After a new hello, a proxy that takes turns could send it to the same backend every time.
         """
         try:
-            return self._call("SendWork", request, waits=False)
+            return self._call("SendWork", request, waits=False, tries=tries)
         except Refused as e:
             # The node may have got the request, and would store its logs twice.
             if e.error._proxy_status not in _BACKEND_DOWN or request["work"].get("logs"):
                 raise
-        return self._call("SendWork", request, waits=False)
+        return self._call("SendWork", request, waits=False, tries=tries)
 
     def _send_in_parts(self, message: Message) -> None:
         part = "logs" if message.get("logs") else "reports"  # logs come first
@@ -120,21 +137,22 @@ class Polling:
         self._revoked = lost + [r["fence"] for r in response.get("revokes", [])]
         return response
 
-    def _call(self, method: str, request: Message, waits: bool) -> Message:
+    def _call(self, method: str, request: Message, waits: bool, tries: int = _TRIES) -> Message:
         """Repeats a request that times out: the proxy may send the next one to another node."""
-        for attempt in range(1, _TRIES):
+        for attempt in range(1, tries):
             try:
                 return self._try(method, request, waits, attempt)
             except Lost as e:
                 if not isinstance(e.__cause__, socket.timeout):
                     raise
-        return self._try(method, request, waits, _TRIES)
+        return self._try(method, request, waits, tries)
 
     def _try(self, method: str, request: Message, waits: bool, attempt: int) -> Message:
         timeout = self._nodes.try_timeout(attempt)
         if waits:
             wait = _WAIT if timeout == TRY_TIMEOUT else _SHORT_WAIT
             request, timeout = {**request, "wait_ms": int(wait * 1000)}, wait + min(timeout, 2.0)
+        timeout += 2 * self._patient.delay()  # a new connection needs two round trips
         body = json.dumps(request).encode()
         conn = self._connections.get(method)
         if conn is None or conn.sock is None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
+import math
 import secrets
 import time
 from typing import Any
 
 from ._dispatcher import Dispatcher
+from ._outbox import Entry
 from ._outcome import for_release_0_3
 from ._revoke import REVOKED
 from ._values import base
@@ -34,7 +36,10 @@ class Session:
         self.heartbeat = ttl / 3
         self.leaving = False  # say goodbye once all reports are sent
         self.closed = False
-        self._work, self._identity, self._ttl = dispatcher, identity, ttl
+        self.outbox = dispatcher.outbox
+        self.heard_at = -math.inf  # of the channel's latest message
+        self.answered_at = -math.inf  # of the latest one that answered a report or heartbeat
+        self._work, self._identity, self.ttl = dispatcher, identity, ttl
         self.id = "0"
         self._nonce = secrets.token_bytes(16)
         self._hellos = 0
@@ -53,7 +58,7 @@ class Session:
         work.outbox.resend_all()
         self._beat_sent, self._drain_sent = None, False
         resume = {"session": self.id, "nonce": base(self._nonce), "held": self.held()}
-        hello = {**self._identity, **resume, "ttl_ms": str(int(self._ttl * 1000))}
+        hello = {**self._identity, **resume, "ttl_ms": str(int(self.ttl * 1000))}
         if release >= (0, 4):
             hello |= {"sequence": str(self._hellos), "reports_lost_leases": True}
         if release < (0, 3):
@@ -75,38 +80,35 @@ class Session:
         self._stopped, self._drain_sent = True, False
         self._next_beat = time.monotonic()
         self.lock.notify_all()
-        return self._next_beat + self._ttl
+        return self._next_beat + self.ttl
 
     def polled(self, lost: list[Message], sent: float) -> None:
         """Applies what a poll or other request, sent at the given time, says about the session."""
-        self._work.lease_until = max(self._work.lease_until, sent + self._ttl)
+        self._work.lease_until = max(self._work.lease_until, sent + self.ttl)
         for fence in lost:
             self._work.revoke(fence, "lost")
 
-    def waits_for_upload(self, now: float, share: float) -> bool:
-        """Whether that share of the lease has passed, and large reports are unanswered."""
-        left = self._work.lease_until - now
-        # Once the lease is over, only the stream can show that its assignments are current.
-        return 0 < left < self._ttl * (1 - share) and self._work.outbox.is_large()
+    @property
+    def lease_until(self) -> float:
+        return self._work.lease_until
 
-    def lone_heartbeat(self) -> Message:
-        """A SendWorkRequest that renews the lease."""
-        return {
-            "session": self.id,
-            "namespace": self._identity["namespace"],
-            "work": {"heartbeat": True},
-            "held": self.held(),
-        }
+    def request(self, message: Message) -> Message:
+        """The SendWorkRequest for a message."""
+        return {"session": self.id, "namespace": self._identity["namespace"], "work": message}
 
-    def warn_of_slow_upload(self) -> None:
-        self._work.outbox.warn_of_slow_upload()
+    def request_of(self, entries: list[Entry]) -> Message:
+        reports = self._for_node([entry.report for entry in entries])
+        return self.request({"reports": reports, "logs": [e.log for e in entries if e.log]})
+
+    def _for_node(self, reports: list[Message]) -> list[Message]:
+        return [for_release_0_3(r) for r in reports] if self._release < (0, 4) else reports
 
     def welcome(self, w: Message, hello_sent: float) -> None:
         work = self._work
-        self._ttl = int(w.get("ttlMs", 0)) / 1000 or self._ttl
-        self.heartbeat = int(w.get("heartbeatMs", 0)) / 1000 or max(self._ttl / 3, 0.1)
+        self.ttl = int(w.get("ttlMs", 0)) / 1000 or self.ttl
+        self.heartbeat = int(w.get("heartbeatMs", 0)) / 1000 or max(self.ttl / 3, 0.1)
         self._next_beat = time.monotonic() + self.heartbeat
-        work.lease_until = hello_sent + self._ttl
+        work.lease_until = hello_sent + self.ttl
         work.reports_stuck = w.get("stuckReports", False)
         work.marks_overlap = w.get("marksOverlap", False)
         work.reports_unstarted = w.get("unstartedReports", False)
@@ -128,6 +130,13 @@ class Session:
 
     def receive(self, m: Message) -> bool:
         """Applies a WorkResponse. It returns False if the worker must reconnect."""
+        self.heard_at = time.monotonic()
+        if m.get("heartbeat") or m.get("acks"):
+            self.answered_at = self.heard_at
+        return self.apply(m)
+
+    def apply(self, m: Message) -> bool:
+        """The part of receive that also holds for a response beside the channel."""
         work, now = self._work, time.monotonic()
         unsent = len(work.outbox.unsent)
         for ack in m.get("acks", ()):
@@ -139,7 +148,7 @@ class Session:
             let_finish = cause == "canceled" and r.get("reason") == REVOKED
             work.revoke(r["fence"], cause, let_finish)
         if m.get("heartbeat") and self._beat_sent is not None:
-            work.lease_until = max(work.lease_until, self._beat_sent + self._ttl)
+            work.lease_until = max(work.lease_until, self._beat_sent + self.ttl)
             self._beat_sent = None
         assignments = m.get("assignments", ())
         if assignments and now > work.lease_until:
@@ -159,9 +168,8 @@ class Session:
                 m["heartbeat"], self._beat_sent = True, now
             work.outbox.resend_deferred()
         if work.outbox.unsent and (m or now >= work.reports_due):
-            m["reports"], logs = work.outbox.take()
-            if self._release < (0, 4):
-                m["reports"] = [for_release_0_3(r) for r in m["reports"]]
+            reports, logs = work.outbox.take()
+            m["reports"] = self._for_node(reports)
         if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
             m["prefetch"] = [{"queue": lane.queue, "slots": lane.prefetch} for lane in changed]
             self._prefetched = True
@@ -181,7 +189,7 @@ class Session:
             m["drain"] = self._drain_sent = True
             if self._stopped:
                 m["stopped"] = True
-        if self.leaving and not work.outbox.unsent and not self.closed:
+        if self.leaving and not (work.outbox.unsent or work.outbox.uploading or self.closed):
             m["goodbye"] = self.closed = True
             if work.reports_unstarted and work.holds_only_unstarted():
                 m["unstarted"] = True  # any other lease is an assignment that crossed the drain

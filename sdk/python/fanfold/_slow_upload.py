@@ -1,66 +1,103 @@
-"""Keeps a worker's lease while its heartbeats wait behind large results on the stream.
+"""Keeps a worker's lease and its small reports from waiting behind large results.
 
-On a slow link the lease would run out, which stops the tasks that must not overlap. So the worker
-sends heartbeats in requests of their own, for as long as the stream delivers messages.
+On a slow link the lease would run out, which stops the tasks that must not overlap, and the tasks
+of those reports would time out and run again. So the worker sends both beside its channel, in
+requests of their own.
 """
 
 from __future__ import annotations
 
 import contextlib
-import json
+import functools
+import math
 import threading
 import time
 
 from ._errors import Error
+from ._outbox import Entry
+from ._patient import PatientRequests, start
 from ._session import Message, Session
-from ._wire import Lost, Nodes, Refused
+from ._wire import Lost, Refused
 
-_MAX_WAIT = 300.0  # because keep-alive messages do not prove that the upload advances
+_MAX_WAIT = 300.0  # because nothing proves that the upload advances
+_MAX_IDLE = 30.0  # a proxy closes an unused connection after about a minute
+_CHECKS_PER_TTL = 15
+# The heartbeats do not wait for each other: a full link loses packets, and TCP then takes longer
+# than the lease to repeat one.
+_BEATS_PER_TTL = 8
 
 
 class SlowUpload:
-    """It belongs to one stream. The session's lock guards it."""
+    """The session's lock guards it."""
 
-    def __init__(self, session: Session, nodes: Nodes, node: str) -> None:
-        self._session, self._nodes, self._node = session, nodes, node
-        self._since: float | None = None  # of the first heartbeat after the stream's latest answer
-        self._beating = False  # one is unanswered
+    def __init__(self, session: Session, requests: PatientRequests) -> None:
+        self.polls = False  # the latest channel that was welcomed
+        self._session, self._requests = session, requests
+        self._large_since = math.inf  # of the first check that found large reports
+        self._last_beat = -math.inf
+        self._overtaking = False  # a request with small reports is unanswered
 
-    def outlast(self, message: Message) -> None:
-        """Sends a heartbeat if one is due. The message has just arrived on the stream."""
-        session, now = self._session, time.monotonic()
-        if message.get("heartbeat") or message.get("acks"):
-            self._since = None
-        # The stream's own heartbeat is late once two fifths of the lease have passed. An empty
-        # message hints at a full link sooner, where even a new connection takes seconds.
-        due_after = 2 / 5 if message else 1 / 5
-        if self._beating or not session.waits_for_upload(now, due_after):
+    def watch(self, ended: threading.Event) -> None:
+        session = self._session
+        while not ended.wait(session.ttl / _CHECKS_PER_TTL):
+            with session.lock:
+                self._check(time.monotonic())
+        self._requests.close_idle()
+
+    def note_reports(self, now: float) -> None:
+        """The first heartbeat starts with large reports, while a new connection is still quick."""
+        if self._session.outbox.took_much and self._is_beat_due(now):
+            self._check(now)
+
+    def _is_beat_due(self, now: float) -> bool:
+        return now - self._last_beat >= self._session.ttl / _BEATS_PER_TTL
+
+    def _check(self, now: float) -> None:
+        session = self._session
+        if not session.outbox.is_large():
+            self._large_since = math.inf
+            if now - self._last_beat > _MAX_IDLE:
+                self._requests.close_idle()
             return
-        if self._since is None:
-            self._since = now
-        waited = now - self._since
-        if waited > _MAX_WAIT:
+        self._large_since = min(self._large_since, now)
+        waited = self._waited(now)
+        # The assignments on a stream that has stalled may be out of date, so its lease must end.
+        is_stalled = not self.polls and now - session.heard_at > session.ttl
+        if is_stalled or now >= session.lease_until or waited > _MAX_WAIT:
             return
-        if waited > session.heartbeat:
-            session.warn_of_slow_upload()
-        request = session.lone_heartbeat()
-        thread = threading.Thread(
-            target=self._beat, args=(request,), name="fanfold-heartbeat", daemon=True
-        )
-        with contextlib.suppress(RuntimeError):  # no thread can start at the interpreter's exit
-            thread.start()
-            self._beating = True
+        if self._is_beat_due(now):
+            self._last_beat = now
+            request = session.request({"heartbeat": True}) | {"held": session.held()}
+            start(functools.partial(self._beat, request))
+        if waited < session.ttl / _CHECKS_PER_TTL or self._overtaking:
+            return
+        # Copies of a stream's own backlog would only make that longer.
+        is_useful = self.polls or session.outbox.has_large_report()
+        if is_useful and (entries := session.outbox.oldest_small()):
+            self._overtaking = True
+            start(functools.partial(self._overtake, entries, session.request_of(entries)))
+
+    def _waited(self, now: float) -> float:
+        return now - max(self._large_since, self._session.answered_at)
 
     def _beat(self, request: Message) -> None:
-        """After a failure, the stream's next message causes another heartbeat."""
         session, sent = self._session, time.monotonic()
-        body = json.dumps(request).encode()
         with contextlib.suppress(Lost, Refused, Error, ValueError):
-            answer = self._nodes.post(self._node, "SendWork", body, 3 * session.heartbeat)
-            # The response overtakes the stream's revocations, so it repeats them.
-            revokes = json.loads(answer).get("revokes", [])
+            response = self._requests.send(request, session.ttl)
+            now = time.monotonic()
+            self._requests.note_delay(now - sent)
             with session.lock:
-                session.receive({"revokes": revokes})
+                # The response overtakes the channel's revocations, so it repeats them.
+                session.apply({"revokes": response.get("revokes", [])})
                 session.polled([], sent)
+                if self._waited(now) > session.ttl / 2 and session.outbox.is_large():
+                    session.outbox.warn_of_slow_upload()
+
+    def _overtake(self, entries: list[Entry], request: Message) -> None:
+        """After a failure, the next check sends the reports again."""
+        session, acks = self._session, []
+        with contextlib.suppress(Lost, Refused, Error, ValueError):
+            acks = self._requests.send(request, 2 * session.ttl).get("acks", [])
         with session.lock:
-            self._beating = False
+            self._overtaking = False
+            session.apply({"acks": session.outbox.final_acks(entries, acks)})

@@ -33,6 +33,15 @@ def _in_background(run: Callable[[], object]) -> None:
         threading.Thread(target=run, name="fanfold-probe", daemon=True).start()
 
 
+def discard_unsent(sock: socket.socket | None, size: int) -> None:
+    """Keeps the system from sending the rest of an abandoned request, which would fill the link."""
+    if sock is None or size < _LARGE_REQUEST:
+        return
+    linger = struct.pack("HH" if os.name == "nt" else "ii", 1, 0)  # closing resets the connection
+    with contextlib.suppress(OSError):  # it is already closed
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
+
+
 class _Probes:
     """The pace of the probes during long tries, and the latest answer."""
 

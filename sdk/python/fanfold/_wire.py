@@ -23,7 +23,7 @@ from urllib.parse import urlsplit
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_denial, is_verdict, refusal
 from ._routes import Routes
-from ._uplink import Uplink
+from ._uplink import Uplink, discard_unsent
 from ._warnings import warn_of_late_jobs, warn_once
 
 SERVICE = "/fanfold.v1.Fanfold/"
@@ -406,6 +406,7 @@ class Nodes:
             answer = res.read(_ANSWER_MAX + 1)
         except (OSError, http.client.HTTPException) as e:
             if not (keep_open and isinstance(e, socket.timeout)):
+                discard_unsent(conn.sock, len(body))
                 conn.close()
             if isinstance(e, socket.timeout):
                 self.timed_out(node)

@@ -24,6 +24,7 @@ from fanfold import (
     _connection,
     _outbox,
     _proxy_pause,
+    _session,
     _uplink,
     _wire,
     task,
@@ -136,7 +137,8 @@ def reject_large(_method, body):
 def test_reconnection_slows_down_in_an_outage(
     monkeypatch, clock, status, body, lasted, heartbeat, pauses
 ):
-    session = SimpleNamespace(name="w", closed=False, heartbeat=heartbeat)
+    work = SimpleNamespace(lock=threading.Condition(), outbox=_outbox.Outbox())
+    session = _session.Session(work, {"worker": "w"}, ttl=3 * heartbeat)
 
     def connect(*_):
         session.closed = len(clock.pauses) == 3

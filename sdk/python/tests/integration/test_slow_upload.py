@@ -1,6 +1,7 @@
 """A worker whose heartbeats wait behind a large result keeps its lease."""
 
 import contextlib
+import math
 import socket
 import threading
 import time
@@ -9,14 +10,22 @@ from types import SimpleNamespace
 import pytest
 from test_leases import attempts_of, client_by
 
-from fanfold import Unique, Worker, _slow_upload, _stream, current, task
+from fanfold import Client, Unique, Worker, _slow_upload, _stream, current, task
+from fanfold._attempt import fence_of
+from fanfold._background_upload import BackgroundUpload
+from fanfold._outbox import Outbox
+from fanfold._session import Session
+from fanfold._wire import Lost
 from fanfold.testing import running_worker
 
 
+@pytest.mark.parametrize("route", ["stream", "polling"])
 def test_an_upload_that_outlasts_the_lease_repeats_no_task(
-    fanfold_node, fanfold_client, eventually, caplog
+    route, fanfold_node, fanfold_client, eventually, caplog, monkeypatch
 ):
-    started, finish = threading.Event(), threading.Event()
+    monkeypatch.setattr("fanfold._wire.Nodes.try_timeout", lambda *_: 1.0)
+    monkeypatch.setattr("fanfold._background_upload._WARN_AFTER", 2.0)
+    started, finish, returned = threading.Event(), threading.Event(), threading.Event()
 
     @task("exclusive")
     def exclusive(_):
@@ -24,33 +33,91 @@ def test_an_upload_that_outlasts_the_lease_repeats_no_task(
         while not finish.is_set():
             current().sleep(0.01)
 
-    text = task("text")(lambda length: "x" * length)
+    @task("text")
+    def text(length):
+        returned.set()
+        return "x" * length
+
     with (
-        client_by("stream", fanfold_node, namespace=fanfold_client.namespace) as (own, relay),
+        client_by(route, fanfold_node, namespace=fanfold_client.namespace) as (own, relay),
         running_worker(Worker(own, [exclusive, text], lease=4, drain=0.1)),
     ):
         jobs = [fanfold_client.submit(exclusive, 0, unique=Unique("a"))]
         eventually(started.is_set)
         relay.bytes_per_second = 50_000
         jobs.append(fanfold_client.submit(text, 200_000))  # about 5 s in JSON
+        eventually(returned.is_set)
+        jobs.append(fanfold_client.submit(text, 1))
+        assert jobs[2].result(60) == "x"
+        assert attempts_of(fanfold_client, jobs[1]) != [("SUCCESS", "")]  # it was overtaken
         assert jobs[1].result(60) == "x" * 200_000
         finish.set()
         jobs[0].result(60)
-    assert [attempts_of(fanfold_client, job) for job in jobs] == [[("SUCCESS", "")]] * 2
-    assert f"the upload of the result of job {jobs[1].id} is slow" in caplog.text
+    assert [attempts_of(fanfold_client, job) for job in jobs] == [[("SUCCESS", "")]] * 3
+    assert f"the upload of the result of job {jobs[1].id}" in caplog.text
 
 
-def test_the_lease_is_kept_for_five_minutes_after_the_streams_last_answer(monkeypatch):
-    now, beats = 0, []
-    monkeypatch.setattr(_slow_upload, "time", SimpleNamespace(monotonic=lambda: now))
-    session = SimpleNamespace(heartbeat=1000, waits_for_upload=lambda *_: True)
-    session.lone_heartbeat = lambda: beats.append(now)
-    upload = _slow_upload.SlowUpload(session, None, "node")
-    monkeypatch.setattr(upload, "_beat", lambda _: None)
+def session_with(*sizes):
+    """A session that has sent reports of those sizes, and their message."""
+    work = SimpleNamespace(lock=threading.Condition(), outbox=Outbox(), attempts={})
+    work.lease_until = math.inf
+    for index, size in enumerate(sizes, 1):
+        fence = {"index": str(index)}
+        report = {"fence": fence, "task": {"job": "AA=="}, "result": {"inline": "x" * size}}
+        work.outbox.post(fence_of(fence), report, {"fence": fence, "lines": []})
+    reports, logs = work.outbox.take()
+    session = Session(work, {"worker": "w", "namespace": "n"}, 15)
+    return session, {"reports": reports, "logs": logs}
+
+
+@pytest.mark.parametrize(
+    ("heard_until", "expected"), [(1000, [0, 100, 200, 300, 800, 900]), (100, [0, 100])]
+)
+def test_the_lease_is_kept_for_five_minutes_after_the_streams_last_answer(
+    heard_until, expected, monkeypatch
+):
+    beats = []
+    monkeypatch.setattr(_slow_upload, "start", lambda _: beats.append(now))
+    session, _ = session_with(200_000)
+    upload = _slow_upload.SlowUpload(session, None)
     for now in range(0, 1000, 100):
-        upload._beating = False
-        upload.outlast({"acks": [{}]} if now == 800 else {})
-    assert beats == [0, 100, 200, 300, 800, 900]
+        session.heard_at = min(now, heard_until)
+        session.answered_at = 800 if now >= 800 else 0
+        upload._check(now)
+    assert beats == expected
+
+
+@pytest.mark.parametrize("first", ["lost", "fails"])
+def test_a_background_upload_outlasts_its_patient_request(first, eventually, monkeypatch):
+    monkeypatch.setattr("fanfold._background_upload._QUICK", 0.05)
+    session, message = session_with(200_000, 10)
+    timeouts = []
+
+    def send(request, timeout, abandon):
+        timeouts.append(timeout)
+        if timeout > _stream.TRY_TIMEOUT:
+            eventually(lambda: abandon.is_set or first == "fails")
+            raise Lost(EOFError(), True)
+        return {"acks": [{"fence": request["work"]["logs"][0]["fence"], "accepted": True}]}
+
+    requests = SimpleNamespace(send=send, delay=lambda: 1.0 if first == "fails" else 0.0)
+    rest = BackgroundUpload(session, requests).take(message, timed_out=True)
+    assert rest == {"reports": message["reports"][1:], "logs": message["logs"][1:]}
+    eventually(lambda: not session.outbox.uploading)
+    with session.lock:
+        again, _ = session.outbox.take()
+    assert again == (message["reports"][:1] if first == "fails" else [])
+    assert len(session.outbox.unanswered) == (2 if first == "fails" else 1)
+
+
+def test_the_rest_of_an_abandoned_upload_is_discarded():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        with Client(address, token="", certificates="") as client, pytest.raises(Lost):
+            client.nodes.post(f"http://{address}", "SendWork", bytes(40_000), 0.05)
+        with server.accept()[0] as far, pytest.raises(ConnectionResetError):
+            while far.recv(1 << 20):
+                pass
 
 
 def test_a_full_socket_is_no_failure_while_the_node_is_heard(monkeypatch):
