@@ -6,10 +6,12 @@ import { test } from "node:test";
 import timers from "node:timers/promises";
 import { ErrorInfo, PollWorkRequest, SendWorkRequest, WorkResponse } from "../dist/wire/messages.js";
 import { Nodes } from "../dist/wire/nodes.js";
+import { BackgroundUpload } from "../dist/worker/background-upload.js";
 import { PollChannel } from "../dist/worker/channel.js";
 import { Connection } from "../dist/worker/connection.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { ProxyPause } from "../dist/worker/proxy-pause.js";
+import { SlowUpload } from "../dist/worker/slow-upload.js";
 import { gate } from "./cluster.mjs";
 
 const proxied = [200, '{"proxied":true}'];
@@ -46,6 +48,11 @@ async function serve(t, respond) {
   return nodes;
 }
 
+function pollChannel(nodes) {
+  const session = { nodes, key: 1n, outbox: new Outbox(), receive() {} };
+  return new PollChannel(session, nodes.pick(), {}, () => {}, new BackgroundUpload(session, new SlowUpload(session)));
+}
+
 /** Connects a session that sends `message` after each welcome. Returns its warnings. */
 function connect(nodes, message, heartbeatInterval = 600_000) {
   const warnings = [];
@@ -54,6 +61,8 @@ function connect(nodes, message, heartbeatInterval = 600_000) {
     nodes,
     key: 1n,
     heartbeatInterval,
+    ttl: 3 * heartbeatInterval,
+    outbox: new Outbox(),
     hello: () => ({}),
     held: () => [],
     welcome: () => unsent.push(message),
@@ -238,7 +247,7 @@ test("logs that are too large together are sent apart, in order and before their
     received.push(...[...logs, ...reports].map(({ fence }) => fence));
     return [200];
   });
-  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
+  const channel = pollChannel(nodes);
   await channel.send({ logs: ["A", "B", "C"].map((fence) => ({ fence, task: "T" })), reports: [report] });
   assert.deepEqual(received, ["A", "B", "C", report.fence]);
 });
@@ -249,7 +258,7 @@ test("logs are not repeated after a 502, since the node may have stored them", a
     const { logs, reports } = SendWorkRequest.decode(body).work;
     return [sent.push([logs.length, reports.length]) === 1 ? 502 : 200];
   });
-  const channel = new PollChannel({ nodes, key: 1n, receive() {} }, nodes.pick(), {}, () => {});
+  const channel = pollChannel(nodes);
   await assert.rejects(channel.send({ logs: [{ fence: "A", task: "T" }], reports: [report] }));
   assert.deepEqual(sent, [[1, 1]]);
 });
@@ -264,9 +273,10 @@ test("a report that stays too large is set aside, and the rest of its message is
     received.push(...texts, ...logs.map((log) => log.dropped).filter(Boolean), ...(drain ? ["drain"] : []));
     return [200];
   });
-  const session = { nodes, key: 1n, receive() {}, setAside: (one) => aside.push(one) };
+  const channel = pollChannel(nodes);
+  channel.session.outbox.setAside = (one) => aside.push(one);
   const log = { fence: "F", task: "T", lines: ["a", "long", "b"].map((text) => ({ text })) };
-  await new PollChannel(session, nodes.pick(), {}, () => {}).send({ logs: [log], reports: [report], drain: true });
+  await channel.send({ logs: [log], reports: [report], drain: true });
   assert.deepEqual({ received, aside }, { received: ["a", 1, "b", "drain"], aside: [report] });
 });
 

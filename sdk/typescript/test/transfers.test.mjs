@@ -4,11 +4,9 @@ import { test } from "node:test";
 import { FanfoldError } from "../dist/errors.js";
 import { PutChunkRequest } from "../dist/wire/messages.js";
 import { Nodes } from "../dist/wire/nodes.js";
-import { PollChannel } from "../dist/worker/channel.js";
 import { Outbox } from "../dist/worker/outbox.js";
 import { Shared } from "../dist/worker/protocol.js";
 import { Session } from "../dist/worker/session.js";
-import { SlowUpload } from "../dist/worker/slow-upload.js";
 import { startNode } from "./cluster.mjs";
 
 /** Returns nodes that reject the requests that `fails` selects for `outage` seconds, of which each takes one. */
@@ -146,27 +144,6 @@ test("a quick answer in a stall abandons the long tries", async (t) => {
   assert.equal(abandoned.aborted, true);
 });
 
-test("a large report of a polling worker gets more time while the link is slow", async (t) => {
-  let ms = 0;
-  t.mock.method(process, "uptime", () => ms / 1000);
-  const intervals = t.mock.method(globalThis, "setInterval", () => undefined);
-  const silence = () => intervals.mock.calls.at(-1).arguments[1];
-  const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
-  nodes.post = async () => void (ms += 3000); // the probe
-  nodes.request = () => ({ end() {} });
-  nodes.response = async () => {
-    ms += silence();
-    throw new Error("a new link has replaced this one");
-  };
-  const channel = new PollChannel({ nodes, key: 1n }, nodes.pick(), {}, () => {});
-  channel.answered = true;
-  const reports = [{ fence: "F", task: "T", result: { inline: "1".repeat(200_000) } }];
-  for (let i = 0; i < 7; i++) await assert.rejects(channel.send({ reports }));
-  nodes.uplink.silent(100); // so a node was to blame
-  for (let i = 0; i < 9; i++) await assert.rejects(channel.send({ reports }));
-  assert.equal(silence(), 15_000);
-});
-
 for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {
   test(`a download that fails for ${outage} s warns ${warnedAt.length} times`, async (t) => {
     t.mock.timers.enable({ apis: ["setTimeout"] }); // the lease's timer would keep the process alive
@@ -186,23 +163,3 @@ for (const [outage, warnedAt] of [[10, []], [70, [30, 60]]]) {
     assert.deepEqual(warnings, warnedAt.map(expected));
   });
 }
-
-test("the lease is kept beside an upload for five minutes after the stream's last answer", async (t) => {
-  let seconds;
-  t.mock.method(process, "uptime", () => seconds);
-  const renewals = [];
-  const session = {
-    nodes: { post: async () => Buffer.alloc(0) },
-    heartbeatInterval: Infinity,
-    waitsForUpload: () => true,
-    held: () => [],
-    receive() {},
-    renew: () => renewals.push(seconds),
-  };
-  const upload = new SlowUpload(session, "node");
-  for (seconds = 0; seconds < 1000; seconds += 100) {
-    upload.outlast({ acks: seconds === 800 ? [{}] : [], assignments: [], revokes: [] });
-    await new Promise(setImmediate);
-  }
-  assert.deepEqual(renewals, [0, 100, 200, 300, 800, 900]);
-});

@@ -207,13 +207,20 @@ describe("a worker", { concurrency: true }, () => {
       await finish;
       signal.throwIfAborted();
     });
-    const text = ff.task("text", (length) => "x".repeat(length));
-    work([exclusive, text], { concurrency: 2, leaseTtl: "6s" }).on("warning", (warning) => warnings.push(warning));
+    const returned = gate();
+    const text = ff.task("text", (length) => {
+      returned.open();
+      return "x".repeat(length);
+    });
+    work([exclusive, text], { concurrency: 3, leaseTtl: "6s" }).on("warning", (warning) => warnings.push(warning));
     const jobs = [await exclusive.add(0, { unique: { key: "a" } })];
     await started;
 
     for (const stream of relay.connections.filter(({ method }) => method === "Work")) stream.bytesPerSecond = 30_000;
     jobs.push(await text.add(240_000));
+    await returned;
+    await (await text.add(1)).result();
+    assert.notDeepEqual(await outcomes(jobs[1]), ["SUCCESS"]); // the small result has overtaken it
     assert.equal((await jobs[1].result({ timeout: "60s" })).length, 240_000);
     finish.open();
     await jobs[0].result();

@@ -8,7 +8,7 @@ import { FanfoldError } from "../errors";
 import { BodyLimit } from "./body-limit";
 import { asFanfoldError, isFromProxy, isNodeError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
-import { Uplink } from "./uplink";
+import { largeRequest, Uplink } from "./uplink";
 
 export const service = "/fanfold.v1.Fanfold/";
 
@@ -175,14 +175,16 @@ export class Nodes {
   ): Promise<Buffer> {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
     const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
-    const timer = abortWhenSilent(request, timeout, () => this.uplink.silent(body.length));
-    abandoned?.addEventListener("abort", () => request.destroy(new Error("no response, but another request passed")));
+    const timer = abortWhenSilent(request, timeout, body.length, () => this.uplink.silent(body.length));
+    const giveUp = (): void => abandon(request, body.length, new Error("no response, but another request passed"));
+    abandoned?.addEventListener("abort", giveUp);
     try {
       const response = await this.response(node, request.end(body));
       if (response.headers["fanfold-follower"]) this.#lookForLeader(node);
       return await readBody(response, () => timer.refresh());
     } finally {
       clearTimeout(timer);
+      abandoned?.removeEventListener("abort", giveUp);
     }
   }
 
@@ -294,13 +296,27 @@ export class Nodes {
 }
 
 /** The abort waits one turn, because a response may have arrived while the event loop was blocked. */
-function abortWhenSilent(request: http.ClientRequest, timeout: number, onAbort?: () => void): NodeJS.Timeout {
+function abortWhenSilent(request: http.ClientRequest, timeout: number, size = 0, onAbort?: () => void): NodeJS.Timeout {
   const abort = (): void => {
     onAbort?.();
     const syscall = request.socket?.connecting ? "connect" : undefined; // then nothing was sent
-    request.destroy(Object.assign(new Error(`no ${syscall ? "connection" : "response"} within ${Math.round(timeout)} ms`), { syscall }));
+    const error = new Error(`no ${syscall ? "connection" : "response"} within ${Math.round(timeout)} ms`);
+    abandon(request, size, Object.assign(error, { syscall }));
   };
   return setTimeout(() => setImmediate(abort), timeout).unref();
+}
+
+/**
+ * Ends a request of that size. A large one resets its connection, or the system would still send the rest, and fill
+ * a slow link with it. Node.js cannot do that for TLS.
+ */
+export function abandon(request: http.ClientRequest, size: number, error: Error): void {
+  const { socket, destroyed } = request;
+  if (size >= largeRequest && !destroyed && socket && !socket.connecting && !(socket instanceof tls.TLSSocket)) {
+    request.emit("error", error); // the reset would be reported as a hang-up
+    socket.resetAndDestroy();
+  }
+  request.destroy(error);
 }
 
 export function closedError(): FanfoldError {

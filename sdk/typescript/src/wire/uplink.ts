@@ -9,7 +9,7 @@
 import { randomBytes } from "node:crypto";
 import { now } from "../duration";
 
-const largeRequest = 32 << 10;
+export const largeRequest = 32 << 10;
 const slowAfter = 10_000; // outlasts a failover
 const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
 const maxAllowance = 120_000; // a node waits no longer for the body of a request

@@ -6,8 +6,9 @@ import { asFanfoldError, readBody } from "../wire/connect";
 import {
   type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
 } from "../wire/messages";
-import { type Nodes, type Route, service } from "../wire/nodes";
+import { abandon, type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
+import type { BackgroundUpload } from "./background-upload";
 import type { Session } from "./session";
 
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
@@ -16,6 +17,7 @@ const usualSilence = pollWait + pollGrace;
 /** All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after its timeout. */
 const maxSilence = 15_000;
 const backendDown = [502, 503, 504];
+const tooSlow = new Error("the reports need more time than a message has");
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -71,7 +73,13 @@ export class PollChannel implements Channel {
   #revoked: string[] = [];
   #finished = false;
 
-  constructor(readonly session: Session, readonly node: string, readonly hello: Hello, readonly onSilence: () => void) {}
+  constructor(
+    readonly session: Session,
+    readonly node: string,
+    readonly hello: Hello,
+    readonly onSilence: () => void,
+    readonly background: BackgroundUpload,
+  ) {}
 
   /** The session must have received the previous result, or the leader sends its assignments again. */
   async receive(): Promise<WorkResponse | undefined> {
@@ -93,22 +101,25 @@ export class PollChannel implements Channel {
     return response;
   }
 
-  async send(work: WorkRequest): Promise<void> {
-    const { session } = this;
+  async send(whole: WorkRequest): Promise<void> {
+    const { session, background } = this;
+    const work = background.take(whole, false);
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const { reports = [], logs = [] } = work;
     const divisible = reports.length + logs.length > 1;
     if (divisible && session.nodes.uplink.isTooSlowFor(request.length)) return this.#sendInParts(work);
-    const call = (): Promise<WorkResponse> => this.#sendWork(request, logs.length > 0);
+    const isLarge = background.largeReports(work).length > 0;
+    const call = (): Promise<WorkResponse> => this.#sendWork(request, logs.length > 0, isLarge);
     let response: WorkResponse;
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
+      if (error instanceof Error && error.cause === tooSlow) return this.send(background.take(work, true));
       if (!isOverBodyLimit(error)) throw error;
       if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
       if (!reports[0]) throw error;
-      session.setAside(reports[0]);
+      session.outbox.setAside(reports[0]);
       return this.send({ ...work, reports: [] });
     }
     session.receive(response);
@@ -119,11 +130,11 @@ export class PollChannel implements Channel {
    * Repeats a request once if a backend is down. After a new hello, a proxy that takes turns could send it
    * to the same backend every time.
    */
-  async #sendWork(request: Buffer, hasLogs: boolean): Promise<WorkResponse> {
+  async #sendWork(request: Buffer, hasLogs: boolean, isLarge: boolean): Promise<WorkResponse> {
     const { uplink } = this.session.nodes;
     const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
       abandoned?.addEventListener("abort", this.onSilence);
-      return this.#call("SendWork", request, silence);
+      return this.#call("SendWork", request, silence, isLarge);
     };
     try {
       return await uplink.measure(request.length, usualSilence, send, maxSilence);
@@ -142,16 +153,18 @@ export class PollChannel implements Channel {
     await this.send({ ...rest, logs: logs.slice(logHalf), reports: reports.slice(half) });
   }
 
-  /** After `silence` ms without a response, the link is in doubt. */
-  async #call(method: string, body: Buffer, silence: number): Promise<WorkResponse> {
+  /** After `silence` ms without a response, the link is in doubt, or a call with large reports fails. */
+  async #call(method: string, body: Buffer, silence: number, isLarge = false): Promise<WorkResponse> {
     if (this.#finished) throw new Error("the channel is closed");
     const { nodes } = this.session;
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
     const onSilence = (): void => {
       nodes.uplink.silent(body.length);
-      this.onSilence();
+      if (isLarge) abandon(request, body.length, tooSlow);
+      else this.onSilence();
     };
-    const timer = this.answered ? setInterval(onSilence, silence) : undefined;
+    const delay = 2 * this.background.beside.delay; // a new connection needs two round trips
+    const timer = this.answered ? setInterval(onSilence, silence + delay) : undefined;
     this.#open.add(request);
     try {
       return WorkResponse.decode(await readBody(await nodes.response(this.node, request.end(body)), () => timer?.refresh()));

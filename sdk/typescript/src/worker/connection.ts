@@ -8,6 +8,7 @@ import { FanfoldError } from "../errors";
 import { asFanfoldError, isTransient } from "../wire/connect";
 import type { WorkRequest, WorkResponse } from "../wire/messages";
 import { type Nodes, type Route, tryTimeout } from "../wire/nodes";
+import { BackgroundUpload } from "./background-upload";
 import { type Channel, PollChannel, StreamChannel } from "./channel";
 import { ProxyPause } from "./proxy-pause";
 import type { Listener, Session } from "./session";
@@ -53,6 +54,8 @@ export class Connection implements Listener {
   /** When each proxy was last seen to hold a stream back. */
   readonly #buffering = new Map<string, number>();
   readonly #proxyPause = new ProxyPause();
+  readonly #slowUpload: SlowUpload;
+  readonly #background: BackgroundUpload;
   #changed = (): void => {};
   #finish = (): void => {};
   #flush: "soon" | "later" | undefined;
@@ -60,6 +63,8 @@ export class Connection implements Listener {
 
   constructor(readonly session: Session, readonly nodes: Nodes) {
     session.listener = this;
+    this.#slowUpload = new SlowUpload(session);
+    this.#background = new BackgroundUpload(session, this.#slowUpload);
   }
 
   /** Resolves when the session has left. */
@@ -141,7 +146,9 @@ export class Connection implements Listener {
     const polls = proxied && now() < (this.#buffering.get(node) ?? -Infinity) + retestBuffering;
     const sent = now();
     const hello = session.hello();
-    link.channel = polls ? new PollChannel(session, node, hello, onSilence) : new StreamChannel(this.nodes, { node, proxied }, hello, onSilence);
+    link.channel = polls
+      ? new PollChannel(session, node, hello, onSilence, this.#background)
+      : new StreamChannel(this.nodes, { node, proxied }, hello, onSilence);
     const testsProxy = proxied && !polls;
     let timeout = testsProxy ? bufferingTimeout : tryTimeout(tries);
     // Every fourth try gets the full time, in case the cluster is only slow.
@@ -194,7 +201,8 @@ export class Connection implements Listener {
   async #serve(link: Link): Promise<void> {
     const { session } = this;
     const polls = link.channel instanceof PollChannel;
-    const upload = polls ? undefined : new SlowUpload(session, link.node);
+    this.#slowUpload.follow(link.node, polls);
+    if (!polls) this.#background.end(); // the stream repeats all of it
     link.heartbeats = setInterval(() => {
       // This one connection may be dead while the node answers on others. Polls time out instead.
       if (link.quiet && !polls) this.#doubt(link);
@@ -211,7 +219,6 @@ export class Connection implements Listener {
         while (this.#joining && (polls || message.assignments.length > 0)) await this.#joining;
         if (link.closed) return;
         session.receive(message);
-        upload?.outlast(message);
       }
       throw new Error("the node has closed the stream");
     } catch (error) {
@@ -251,6 +258,7 @@ export class Connection implements Listener {
     try {
       let message: WorkRequest | undefined;
       while (!link.closed && !link.error && (message = this.session.take())) {
+        this.#slowUpload.noteMessage();
         await link.channel.send(message);
         if (message.goodbye && link.channel instanceof PollChannel) this.#finish();
       }

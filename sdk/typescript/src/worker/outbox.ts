@@ -25,7 +25,8 @@ export interface Place {
   task: string;
 }
 
-interface Entry {
+/** A report, until it is acknowledged. */
+export interface Entry {
   job: string;
   report: Report;
   /** The attempt's last lines, which are repeated with its report. */
@@ -50,7 +51,20 @@ const sizeOf = (text = ""): number => Buffer.byteLength(text) + 24;
 const sizeOfOutcome = ({ result, failure }: Report): number =>
   sizeOf(failure ? Object.values(failure.error ?? {}).join("") : result?.inline);
 
+const sizeOfEntry = ({ report, log }: Entry): number => 64 + sizeOfOutcome(report) + (log?.size ?? 0);
+
+/** Whether an acknowledgment leaves nothing more to send. */
+export const isFinal = ({ accepted, code }: Ack): boolean => accepted || code === "STALE" || code === "CANCELED";
+
+export function messageOf(entries: Entry[]): WorkRequest {
+  return { reports: entries.map(({ report }) => report), logs: entries.flatMap(({ log }) => log ?? []) };
+}
+
 export class Outbox {
+  /** See BackgroundUpload. */
+  readonly background = new Set<Entry>();
+  /** The reports of the latest message were large. */
+  tookMuch = false;
   readonly #entries = new Map<string, Entry>();
   #unsent: Entry[] = [];
   /** The sizes of the reports that were set aside, until they are answered. */
@@ -68,7 +82,7 @@ export class Outbox {
   }
 
   get allSent(): boolean {
-    return this.#unsent.length === 0;
+    return this.#unsent.length + this.background.size === 0;
   }
 
   /** No unanswered report is that of a handler that has run. */
@@ -78,7 +92,42 @@ export class Outbox {
 
   /** The unanswered reports could hold up a heartbeat on a slow link. */
   get isLarge(): boolean {
-    return this.#entries.values().reduce((size, { report }) => size + sizeOfOutcome(report), 0) >= largeReport;
+    return this.#deliverable.reduce((size, entry) => size + sizeOfEntry(entry), 0) >= largeReport;
+  }
+
+  get hasLargeReport(): boolean {
+    return this.#deliverable.some((entry) => sizeOfEntry(entry) >= largeReport);
+  }
+
+  get #deliverable(): Entry[] {
+    return [...this.#entries.values()].filter((entry) => !this.#oversized.has(entry));
+  }
+
+  largeAmong(reports: readonly Report[]): Entry[] {
+    return reports.flatMap((report) => {
+      const entry = this.#entries.get(report.fence ?? "");
+      return entry?.report === report && sizeOfEntry(entry) >= largeReport ? entry : [];
+    });
+  }
+
+  /** Returns as many small reports as pass a slow link together. */
+  oldestSmall(): Entry[] {
+    const chosen: Entry[] = [];
+    let size = 0;
+    for (const entry of this.#deliverable) {
+      if (size >= largeReport) break;
+      if (sizeOfEntry(entry) >= largeReport || entry.state === "uploading") continue;
+      chosen.push(entry);
+      size += sizeOfEntry(entry);
+    }
+    return chosen;
+  }
+
+  /** Gives the reports of a background upload back to the link. */
+  requeue(entries: Iterable<Entry>): void {
+    for (const entry of entries) {
+      if (entry.state === "sent") this.#queue(entry);
+    }
   }
 
   get hasUpdates(): boolean {
@@ -140,15 +189,18 @@ export class Outbox {
   #noteResent(entry: Entry): void {
     if (sizeOfOutcome(entry.report) < largeReport || this.#oversized.has(entry)) return;
     entry.resentSince ??= now();
-    if (now() - entry.resentSince < reportWarnAfter) return;
+    if (now() - entry.resentSince >= reportWarnAfter) this.warnOfStalledUpload(entry);
+  }
+
+  warnOfStalledUpload(entry: Entry): void {
     const advice = "check that every node responds; on a slow link, lower the worker's concurrency, or return less";
     this.#warnOfReport(`the upload of the result of job ${entry.job} keeps timing out, and is retried: ${advice}`);
   }
 
   warnOfSlowUpload(): void {
     const larger = (a: Entry, b: Entry): Entry => (sizeOfOutcome(b.report) > sizeOfOutcome(a.report) ? b : a);
-    const { job } = this.#entries.values().reduce(larger);
-    const effect = "other results wait behind it, and their tasks' timeouts keep running";
+    const { job } = this.#deliverable.reduce(larger);
+    const effect = "other large results wait behind it, and their tasks' timeouts keep running";
     const advice = "lower the worker's concurrency, or return less";
     this.#warnOfReport(`the upload of the result of job ${job} is slow; ${effect}: ${advice}`);
   }
@@ -198,10 +250,11 @@ export class Outbox {
       if (size > maxMessageBytes || reports.length === maxMessageReports) break;
       entry.state = "sent";
       reports.push(entry.report);
-      size += 64 + sizeOfOutcome(entry.report) + (entry.log?.size ?? 0);
+      size += sizeOfEntry(entry);
       if (entry.log) logs.push(entry.log);
     }
     this.#unsent = this.#unsent.slice(reports.length);
+    this.tookMuch = size >= largeReport;
     for (const [fence, latest] of updates ? this.#progress : []) {
       if ((size += sizeOf(latest.note)) > maxMessageBytes) break;
       progress.push(latest);
@@ -215,7 +268,17 @@ export class Outbox {
     return { reports, logs, progress };
   }
 
-  acknowledge({ fence, accepted, code, message, dead }: Ack): void {
+  /** Handles the answer to a request beside the link, which can come before the link has sent the report. */
+  acknowledgeBeside(sent: Entry[], ack: Ack): void {
+    const entry = this.#entries.get(ack.fence);
+    if (!entry || !sent.includes(entry) || entry.state === "uploading") return;
+    if (entry.state === "unsent") this.#unsent = this.#unsent.filter((other) => other !== entry);
+    entry.state = "sent";
+    this.acknowledge(ack);
+  }
+
+  acknowledge(ack: Ack): void {
+    const { fence, accepted, code, message, dead } = ack;
     const entry = this.#entries.get(fence);
     if (entry?.state !== "sent") return; // it answers an earlier report
     if (this.#oversized.delete(entry)) this.#retryOversized();
@@ -223,7 +286,7 @@ export class Outbox {
       entry.state = "deferred";
     } else if (!accepted && code === "NOT_FOUND" && entry.uploads === 1) {
       void this.#upload(entry);
-    } else if (accepted || code === "STALE" || code === "CANCELED" || entry.report.release) {
+    } else if (isFinal(ack) || entry.report.release) {
       this.#entries.delete(fence);
       this.#notify(entry, accepted, dead);
       if (code === "STALE" && entry.report.result) this.post(["warn", `a result was rejected because its lease had ended: ${message}`]);

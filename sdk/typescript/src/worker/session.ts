@@ -5,10 +5,10 @@ import { after, now } from "../duration";
 import type { StopKind } from "../errors";
 import { download } from "../wire/blobs";
 import { asFanfoldError, isTransient } from "../wire/connect";
-import type { Assignment, Hello, Report, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
+import type { Ack, Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
 import type { Nodes } from "../wire/nodes";
 import { Lane } from "./lane";
-import { Outbox, type Place } from "./outbox";
+import { type Entry, Outbox, type Place } from "./outbox";
 import { answerTimeout, type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession, unstarted } from "./protocol";
 
 /** How long log lines and progress wait for a message. */
@@ -48,15 +48,18 @@ export class Session {
   /** The drain is over, and the goodbye is due. */
   leaving = false;
   goodbyeSent = false;
+  ttl = 0;
+  /** When the link delivered its latest message, and the latest one that answered a report or heartbeat. */
+  heardAt = -Infinity;
+  answeredAt = -Infinity;
+  readonly outbox: Outbox;
   readonly #shared: Shared;
-  readonly #outbox: Outbox;
   readonly #lanes = new Map<string, Lane<Lease>>();
   readonly #byTicket = new Map<Ticket, Lease>();
   readonly #byFence = new Map<string, Lease>();
   #ticket = 0;
   #nonce = randomBytes(16);
   #hellos = 0;
-  #ttl = 0;
   #expiry: NodeJS.Timeout | undefined;
   #stuckReports = false;
   #marksOverlap = false;
@@ -77,7 +80,7 @@ export class Session {
 
   constructor(readonly setup: Setup, readonly nodes: Nodes, readonly post: (message: FromSession) => void) {
     this.#shared = new Shared(setup.memory);
-    this.#outbox = new Outbox(nodes, post, () => this.#wake());
+    this.outbox = new Outbox(nodes, post, () => this.#wake());
     const queues = setup.hello.queues!;
     const spare = Math.floor((maxSlots - queues.reduce((sum, { slots }) => sum + slots!, 0)) / queues.length);
     for (const { queue, slots } of queues) {
@@ -93,7 +96,7 @@ export class Session {
 
   /** The attempts that are waiting, running, or reported but not acknowledged. */
   held(): string[] {
-    return [...new Set([...this.#byFence.keys(), ...this.#outbox.fences.keys()])];
+    return [...new Set([...this.#byFence.keys(), ...this.outbox.fences.keys()])];
   }
 
   hello(): Hello {
@@ -104,7 +107,7 @@ export class Session {
   /** `sent` is a time just before the hello was sent. */
   welcome(welcome: Welcome, sent: number): void {
     this.key = welcome.session;
-    this.#ttl = welcome.ttlMs;
+    this.ttl = welcome.ttlMs;
     this.heartbeatInterval = welcome.heartbeatMs || Math.max(welcome.ttlMs / 3, 100);
     this.#stuckReports = welcome.stuckReports;
     this.#marksOverlap = welcome.marksOverlap;
@@ -116,7 +119,7 @@ export class Session {
       if (!welcome.resumed) lane.prefetch = 0;
       lane.changed = welcome.resumed && lane.limit > 0; // the last change may have been lost
     }
-    this.#outbox.resend(true);
+    this.outbox.resend(true);
     this.post(["connected"]);
   }
 
@@ -130,7 +133,12 @@ export class Session {
   renew(sent: number, lost: readonly string[] = []): void {
     if (sent >= (this.#unconfirmedSince ?? 0)) this.#unconfirmedSince = undefined;
     for (const fence of lost) this.#revoke(fence, "LEASE_LOST", "");
-    this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.#ttl);
+    this.extend(sent);
+  }
+
+  /** The part of `renew` that also holds for a heartbeat beside the link. */
+  extend(sent: number): void {
+    this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.ttl);
     this.#expiry ??= setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
   }
 
@@ -151,19 +159,25 @@ export class Session {
     this.listener?.suspect();
   }
 
-  /** Whether that share of the lease has passed, and large reports are unanswered. */
-  waitsForUpload(share: number): boolean {
-    const left = this.#shared.leaseUntil - now();
-    // Once the lease is over, only the stream can show that its assignments are current.
-    return left > 0 && left < this.#ttl * (1 - share) && this.#outbox.isLarge;
+  get leaseLeft(): number {
+    return this.#shared.leaseUntil - now();
   }
 
-  warnOfSlowUpload(): void {
-    this.#outbox.warnOfSlowUpload();
+  /** Handles the answers to reports that were sent beside the link. */
+  acknowledge(sent: Entry[], acks: readonly Ack[]): void {
+    for (const ack of acks) this.outbox.acknowledgeBeside(sent, ack);
+    this.#checkDrained();
   }
 
   receive(message: WorkResponse): void {
-    for (const ack of message.acks) this.#outbox.acknowledge(ack);
+    this.heardAt = now();
+    if (message.heartbeat || message.acks.length > 0) this.answeredAt = this.heardAt;
+    this.apply(message);
+  }
+
+  /** The part of `receive` that also holds for a response beside the link. */
+  apply(message: WorkResponse): void {
+    for (const ack of message.acks) this.outbox.acknowledge(ack);
     for (const { fence, cause, reason } of message.revokes) this.#revoke(fence, cause, reason);
     if (message.heartbeat && this.#heartbeatSent !== undefined) {
       this.renew(this.#heartbeatSent);
@@ -180,10 +194,10 @@ export class Session {
     const inline: Assignment[] = [];
     for (const assignment of assignments) {
       const { fence, task, kind, job, mayOverlap, atMostOnce, input } = assignment;
-      if (this.#byFence.has(fence) || this.#outbox.fences.has(fence)) continue; // repeated after a reconnect
+      if (this.#byFence.has(fence) || this.outbox.fences.has(fence)) continue; // repeated after a reconnect
       const lane = this.#lanes.get(assignment.queue);
       if (!accepts || !lane) {
-        this.#outbox.report(assignment, unstarted);
+        this.outbox.report(assignment, unstarted);
         continue;
       }
       do this.#ticket = (this.#ticket % 0x7fffffff) + 1;
@@ -224,7 +238,7 @@ export class Session {
   }
 
   #revoke(fence: string, cause: string, reason: string): void {
-    this.#outbox.revoke(fence);
+    this.outbox.revoke(fence);
     const lease = this.#byFence.get(fence);
     if (!lease) return;
     const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
@@ -250,12 +264,12 @@ export class Session {
   #finish(lease: Lease, outcome: Outcome, notify = false): void {
     this.#byTicket.delete(lease.ticket);
     if (lease.revoked) {
-      this.#outbox.forget(lease.fence);
+      this.outbox.forget(lease.fence);
       if (notify) this.post(["acknowledged", lease.ticket, false, false]);
     } else {
       lease.lane.delete(lease);
       this.#byFence.delete(lease.fence);
-      this.#outbox.report(lease, outcome, notify ? lease.ticket : undefined);
+      this.outbox.report(lease, outcome, notify ? lease.ticket : undefined);
     }
     this.#checkDrained();
   }
@@ -274,16 +288,16 @@ export class Session {
         lease.stuck = true;
         // An older cluster would free the slot. There, the hard timeout fails the attempt.
         if (this.#stuckReports && !lease.revoked) {
-          this.#outbox.report(lease, { failure: { ...message[2], stuck: true } }, message[3] ? lease.ticket : undefined);
+          this.outbox.report(lease, { failure: { ...message[2], stuck: true } }, message[3] ? lease.ticket : undefined);
         } else if (message[3]) {
           this.post(["acknowledged", lease.ticket, false, false]);
         }
         return this.#checkDrained();
       case "progress":
-        this.#outbox.progress({ fence: lease.fence, done: message[2], total: message[3], note: message[4] });
+        this.outbox.progress({ fence: lease.fence, done: message[2], total: message[3], note: message[4] });
         break;
       case "log":
-        this.#outbox.log(lease, message[2], message[3], message[4]);
+        this.outbox.log(lease, message[2], message[3], message[4]);
     }
     this.#updateTimer ??= setTimeout(() => {
       this.#updateTimer = undefined;
@@ -330,9 +344,9 @@ export class Session {
   #checkDrained(): void {
     if (!this.#draining) return;
     if (this.#lingering) {
-      if (this.#outbox.fences.size === 0 && this.#unconfirmedSince === undefined) this.#linger();
+      if (this.outbox.fences.size === 0 && this.#unconfirmedSince === undefined) this.#linger();
       else this.#answerTimer ??= setTimeout(() => this.#linger(), this.#answerTimeout);
-    } else if (this.#outbox.fences.size === 0 && [...this.#byTicket.values()].every((lease) => lease.stuck)) {
+    } else if (this.outbox.fences.size === 0 && [...this.#byTicket.values()].every((lease) => lease.stuck)) {
       this.#endDrain();
     }
   }
@@ -353,7 +367,7 @@ export class Session {
   #linger(): void {
     clearTimeout(this.#answerTimer);
     this.#unconfirmedSince = undefined;
-    [this.#answerTimer, this.#answerTimeout] = [undefined, this.#ttl];
+    [this.#answerTimer, this.#answerTimeout] = [undefined, this.ttl];
     const kept = this.#kept();
     if (kept.length === 0) this.#leave();
     else this.post(["lingering", kept.map((lease) => lease.ticket)]);
@@ -364,21 +378,17 @@ export class Session {
     this.#wake();
   }
 
-  setAside(report: Report): void {
-    this.#outbox.setAside(report);
-  }
-
   heartbeat(): void {
     this.#heartbeatDue = true;
-    this.#outbox.resend(false);
+    this.outbox.resend(false);
     this.#wake();
   }
 
   /** Returns the next message for the leader, if there is one. */
   take(): WorkRequest | undefined {
     if (this.goodbyeSent) return undefined;
-    const message: WorkRequest = this.#outbox.take(this.#updatesDue);
-    this.#updatesDue &&= this.#outbox.hasUpdates;
+    const message: WorkRequest = this.outbox.take(this.#updatesDue);
+    this.#updatesDue &&= this.outbox.hasUpdates;
     const beat = this.#heartbeatDue; // an empty message counts too, if the last heartbeat is unanswered
     this.#heartbeatDue = false;
     if (this.#heartbeatSent === undefined && (beat || this.#shared.leaseOver)) {
@@ -391,10 +401,10 @@ export class Session {
     }
     if (this.#draining && !this.#drainSent) message.drain = this.#drainSent = true;
     if (message.drain && this.#lingering) message.stopped = true;
-    if (this.leaving && this.#outbox.allSent) {
+    if (this.leaving && this.outbox.allSent) {
       message.goodbye = this.goodbyeSent = true;
       // Any other lease is then an assignment that has crossed the drain.
-      message.unstarted = this.#byFence.size === 0 && this.#outbox.onlyUnstarted;
+      message.unstarted = this.#byFence.size === 0 && this.outbox.onlyUnstarted;
     }
     const { reports, logs, progress, heartbeat, prefetch, drain, goodbye } = message;
     return beat || heartbeat || prefetch || drain || goodbye || reports?.length || logs?.length || progress?.length ? message : undefined;

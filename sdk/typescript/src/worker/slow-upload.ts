@@ -1,54 +1,106 @@
-// On a slow link, heartbeats wait behind large results on the stream. The lease would run out, which
-// stops the tasks that must not overlap, and starts the upload again on another stream. So the
-// worker sends heartbeats in requests of their own, for as long as the stream delivers messages.
+// On a slow link, heartbeats and small reports wait behind large results. The lease would run out, which
+// stops the tasks that must not overlap, and the tasks of those reports would time out and run again.
+// So the worker sends both beside its link, in requests of their own.
 import { now } from "../duration";
-import { SendWorkRequest, WorkResponse } from "../wire/messages";
+import { SendWorkRequest, type WorkRequest, WorkResponse } from "../wire/messages";
+import { type Entry, isFinal, messageOf } from "./outbox";
 import type { Session } from "./session";
 
-/** Limits that time, because keep-alive messages do not prove that the upload advances. */
+/** Limits that time, because nothing proves that the upload advances. */
 const maxWait = 300_000;
+const checksPerTtl = 15;
+/**
+ * The heartbeats do not wait for each other: a full link loses packets, and TCP then takes longer than the lease
+ * to repeat one.
+ */
+const beatsPerTtl = 8;
+/** How long a measured delay is assumed. It spans several of those heartbeats. */
+const delayLasts = 15_000;
 
-/** It belongs to one stream. */
 export class SlowUpload {
-  /** When the first heartbeat after the stream's latest answer was sent. */
-  #since: number | undefined;
-  /** A heartbeat is unanswered. */
-  #beating = false;
+  /** Of the link that was welcomed last. */
+  #route = { node: "", polls: false };
+  #checks: NodeJS.Timeout | undefined;
+  /** When the first check found large reports. */
+  #largeSince = Infinity;
+  #lastBeat = -Infinity;
+  /** A request with small reports is unanswered. */
+  #overtaking = false;
+  #delay = { took: 0, noted: -Infinity };
 
-  constructor(readonly session: Session, readonly node: string) {}
+  constructor(readonly session: Session) {}
 
-  /** Sends a heartbeat if one is due. `message` has just arrived on the stream. */
-  outlast(message: WorkResponse): void {
+  /** Is called for each link that is welcomed. */
+  follow(node: string, polls: boolean): void {
+    this.#route = { node, polls };
+    clearInterval(this.#checks);
+    this.#checks = setInterval(() => this.#check(), this.session.ttl / checksPerTtl).unref();
+  }
+
+  /** How long a small request has recently taken during an upload, or 0. */
+  get delay(): number {
+    return now() - this.#delay.noted < delayLasts ? this.#delay.took : 0;
+  }
+
+  /** Makes one request by the route of the latest link, which may end meanwhile. */
+  async send(work: WorkRequest, timeout: number, abandoned?: AbortSignal): Promise<WorkResponse> {
     const { session } = this;
-    const isAnswer = message.heartbeat || message.acks.length > 0;
-    if (isAnswer) this.#since = undefined;
-    // The stream's own heartbeat is late once two fifths of the lease have passed. An empty message
-    // hints at a full link sooner, where even a new connection takes seconds.
-    const isEmpty = !isAnswer && message.assignments.length + message.revokes.length === 0;
-    if (this.#beating || !session.waitsForUpload(isEmpty ? 1 / 5 : 2 / 5)) return;
-    this.#since ??= now();
-    const waited = now() - this.#since;
-    if (waited > maxWait) return;
-    if (waited > session.heartbeatInterval) session.warnOfSlowUpload();
-    void this.#beat();
+    const { nodes } = session;
+    const held = work.heartbeat ? session.held() : [];
+    const request = SendWorkRequest.encode({ session: session.key, namespace: nodes.namespace, work, held });
+    return WorkResponse.decode(await nodes.post(this.#route.node, "SendWork", request, timeout, false, abandoned));
+  }
+
+  /** The first heartbeat starts with large reports, while a new connection is still quick. */
+  noteMessage(): void {
+    if (this.session.outbox.tookMuch && this.#isBeatDue) this.#check();
+  }
+
+  get #isBeatDue(): boolean {
+    return now() - this.#lastBeat >= this.session.ttl / beatsPerTtl;
+  }
+
+  get #waited(): number {
+    return now() - Math.max(this.#largeSince, this.session.answeredAt);
+  }
+
+  #check(): void {
+    const { outbox, ttl, leaseLeft, heardAt } = this.session;
+    const { polls } = this.#route;
+    if (!outbox.isLarge) {
+      this.#largeSince = Infinity;
+      return;
+    }
+    this.#largeSince = Math.min(this.#largeSince, now());
+    // The assignments on a stream that has stalled may be out of date, so its lease must end.
+    const isStalled = !polls && now() - heardAt > ttl;
+    if (isStalled || leaseLeft <= 0 || this.#waited > maxWait) return;
+    if (this.#isBeatDue) void this.#beat();
+    if (this.#waited < ttl / checksPerTtl || this.#overtaking) return;
+    // Copies of a stream's own backlog would only make that longer.
+    const small = polls || outbox.hasLargeReport ? outbox.oldestSmall() : [];
+    if (small.length > 0) void this.#overtake(small);
   }
 
   async #beat(): Promise<void> {
     const { session } = this;
-    const { nodes } = session;
-    const work = { heartbeat: true };
-    const held = session.held();
-    const request = SendWorkRequest.encode({ session: session.key, namespace: nodes.namespace, work, held });
     const sent = now();
-    this.#beating = true;
-    try {
-      const response = await nodes.post(this.node, "SendWork", request, 3 * session.heartbeatInterval);
-      // The response overtakes the stream's revocations, so it repeats them.
-      session.receive({ ...WorkResponse.decode(response), heartbeat: false });
-      session.renew(sent);
-    } catch {
-      // The stream's next message causes another heartbeat.
-    }
-    this.#beating = false;
+    this.#lastBeat = sent;
+    const response = await this.send({ heartbeat: true }, session.ttl).catch(() => undefined);
+    if (!response) return;
+    this.#delay = { took: now() - sent, noted: now() };
+    // The response overtakes the link's revocations, so it repeats them.
+    session.apply({ ...response, heartbeat: false });
+    session.extend(sent);
+    if (this.#waited > session.ttl / 2 && session.outbox.isLarge) session.outbox.warnOfSlowUpload();
+  }
+
+  /** After a failure, the next check sends the reports again. */
+  async #overtake(entries: Entry[]): Promise<void> {
+    this.#overtaking = true;
+    const response = await this.send(messageOf(entries), 2 * this.session.ttl).catch(() => undefined);
+    this.#overtaking = false;
+    // A rejection is left to the original, or both would be handled.
+    this.session.acknowledge(entries, response?.acks.filter(isFinal) ?? []);
   }
 }

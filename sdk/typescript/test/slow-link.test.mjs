@@ -1,0 +1,117 @@
+// A worker keeps its lease and delivers its reports while large ones fill a slow link. Time is simulated.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { test } from "node:test";
+import { Nodes } from "../dist/wire/nodes.js";
+import { BackgroundUpload } from "../dist/worker/background-upload.js";
+import { PollChannel } from "../dist/worker/channel.js";
+import { Shared } from "../dist/worker/protocol.js";
+import { Session } from "../dist/worker/session.js";
+import { SlowUpload } from "../dist/worker/slow-upload.js";
+
+const lost = 3_600_000;
+const empty = { acks: [], revokes: [], assignments: [] };
+
+/**
+ * Returns a session that has taken reports of those sizes into `message`. For the nth request beside its link that has
+ * a large report, `needs` returns the duration, or throws. A small one needs `small`.
+ */
+function sessionWith(t, sizes, { polls = true, small = 0, needs = () => lost } = {}) {
+  let ms = 0;
+  t.mock.method(process, "uptime", () => ms / 1000);
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
+  const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+  const setup = { memory: new Shared().memory, hello: { queues: [{ queue: "q", slots: 1 }] }, maxPrefetch: 0 };
+  const session = new Session(setup, nodes, () => {});
+  session.welcome({ session: 1n, ttlMs: 15_000 }, 0);
+  const beside = new SlowUpload(session);
+  beside.follow(nodes.pick(), polls);
+  const seen = { tries: 0, passed: {} };
+  beside.send = async ({ reports = [] }, timeout) => {
+    const took = reports[0]?.result.inline.length > 1000 ? needs(++seen.tries, reports[0].fence) : small;
+    await new Promise((resolve) => setTimeout(resolve, Math.min(took, timeout)));
+    if (took > timeout) throw new Error("no response");
+    for (const { fence } of reports) seen.passed[fence] ??= Math.floor(ms / 1000);
+    return { ...empty, acks: reports.map(({ fence }) => ({ fence, accepted: true })) };
+  };
+  for (const [i, size] of sizes.entries()) session.outbox.report({ fence: `${i}`, job: "J" }, "1".repeat(size));
+  const pass = async (seconds) => {
+    for (const end = ms + seconds * 1000; ms < end; ) {
+      await new Promise(setImmediate);
+      ms += 100;
+      t.mock.timers.tick(100);
+    }
+  };
+  return { session, seen, pass, message: session.take(), background: new BackgroundUpload(session, beside) };
+}
+
+for (const [heardFor, earliest, latest] of [[400, 300, 320], [20, 45, 52]]) {
+  test(`the lease ends after ${earliest} s beside a stream that is heard for ${heardFor} s`, async (t) => {
+    const { session, pass } = sessionWith(t, [200_000], { polls: false, small: 6000 });
+    let seconds = 0;
+    for (; session.leaseLeft > 0 && seconds <= latest; seconds++) {
+      if (seconds <= heardFor) session.receive(empty);
+      await pass(1);
+    }
+    assert.ok(seconds >= earliest && seconds <= latest, `${seconds} s`);
+  });
+}
+
+test("a polling worker's large reports leave a message that times out", async (t) => {
+  const { session, seen, pass, message, background } = sessionWith(t, [200_000, 200_000, 10], {
+    small: 1500,
+    needs: () => 40_000,
+  });
+  const sizes = [];
+  session.nodes.request = () => {
+    const request = Promise.withResolvers();
+    const end = (body) => {
+      sizes.push(body.length);
+      return request;
+    };
+    return { end, destroy: (cause) => request.reject(new Error("failed", { cause })) };
+  };
+  session.nodes.response = (_, request) => request.promise;
+  const channel = new PollChannel(session, "node", {}, () => {}, background);
+  channel.answered = true;
+  void channel.send(message);
+  await pass(83);
+  session.leaving = true;
+  assert.equal(session.take()?.goodbye, undefined);
+  await pass(2);
+  assert.deepEqual(sizes.map((size) => size > 1000), [true, false]);
+  assert.deepEqual(seen, { tries: 2, passed: { 0: 44, 1: 84, 2: 3 } });
+  assert.ok(session.leaseLeft > 0);
+  assert.equal(session.take().goodbye, true);
+});
+
+const fail = () => assert.fail("bad gateway");
+for (const [name, needs, passed, requeued] of [
+  ["a frozen node", (n) => (n === 1 ? lost : 0), { 0: 1, 1: 1 }, 0],
+  ["a duplicate's error", (n, fence) => (n === 1 ? 20_000 : fence === "0" ? fail() : 0), { 0: 20, 1: 20 }, 0],
+  ["a report that never passes", (n, fence) => (fence === "0" ? lost : 0), { 1: 120 }, 0],
+  ["the patient request's error", fail, {}, 2],
+]) {
+  test(`a background upload outlasts ${name}`, async (t) => {
+    const { session, seen, pass, message, background } = sessionWith(t, [200_000, 200_000], { needs });
+    assert.deepEqual(background.take(message, true).reports, []);
+    await pass(125);
+    assert.deepEqual(seen.passed, passed);
+    assert.equal(session.take()?.reports.length ?? 0, requeued);
+  });
+}
+
+test("the rest of an abandoned upload is discarded", async (t) => {
+  const server = createServer().listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const nodes = new Nodes({ urls: [`http://127.0.0.1:${server.address().port}`], namespace: "test" }, "");
+  const over = new AbortController();
+  const upload = nodes.post(nodes.pick(), "SendWork", Buffer.alloc(40_000), lost, false, over.signal);
+  const [far] = await once(server, "connection");
+  for (let size = 0; size < 40_000; ) size += (await once(far, "data"))[0].length;
+  over.abort();
+  await assert.rejects(upload, /another request passed/);
+  await assert.rejects(once(far, "close"), { code: "ECONNRESET" });
+});
