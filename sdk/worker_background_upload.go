@@ -12,13 +12,13 @@ import (
 )
 
 // A polling worker's requests have short timeouts, so that a frozen node holds up no report. On a slow
-// link, a large report would never meet them. So after its first timeout it is uploaded in the
+// link, a large report would never meet them. So when its tries have timed out, it is uploaded in the
 // background, where nothing small waits behind it. It gets one patient request. That one may be
 // lost, so short duplicates follow at growing intervals.
 
 const (
 	patientTimeout = 2 * time.Minute // a node waits no longer for the body of a request
-	// An upload or a heartbeat that takes longer shows a slow link. It is also the first interval.
+	// An upload that takes longer shows a slow link. It is also the first interval.
 	quickRequest = time.Second
 	// The cluster repeats a task that is not reported 20 s after its timeout.
 	maxDuplicateInterval = 15 * time.Second
@@ -28,7 +28,7 @@ const (
 // Guarded by session.mu.
 type backgroundUpload struct {
 	queue    []queuedPart  // the first is under way
-	lastTook time.Duration // of the previous part; 0 before the first has passed
+	lastTook time.Duration // of the request that delivered the previous part; 0 before the first
 	cancel   context.CancelFunc
 }
 
@@ -110,16 +110,16 @@ func (s *session) uploadAll(ctx context.Context, b *backgroundUpload) {
 		p, began := b.queue[0], time.Now()
 		interval := min(max(b.lastTook, quickRequest), maxDuplicateInterval)
 		s.mu.Unlock()
-		res, err := s.upload(ctx, p.message(), interval)
+		answer, err := s.upload(ctx, p.message(), interval)
 		s.mu.Lock()
-		b.lastTook = time.Since(began)
 		switch {
 		case s.background != b:
 		case err == nil:
 			b.queue = b.queue[1:]
-			s.slow.note(res)
-			s.apply(res)
-		case b.lastTook >= patientTimeout: // the others may pass
+			b.lastTook = max(answer.took, time.Nanosecond)
+			s.slow.note(answer.response)
+			s.apply(answer.response)
+		case time.Since(began) >= patientTimeout: // the others may pass
 			b.queue = append(b.queue[1:], p)
 		default:
 			s.requeue(b.queue)
@@ -153,20 +153,26 @@ func (s *session) requeue(parts []queuedPart) {
 	}
 }
 
-// upload returns the first response to the patient request or a duplicate, or the patient request's error.
-func (s *session) upload(
-	ctx context.Context, m *apiv1.WorkRequest, interval time.Duration,
-) (*apiv1.WorkResponse, error) {
+// uploadAnswer is the response to one request of an upload. Its duration leaves out the requests that
+// were lost before it, which say nothing about the link's speed.
+type uploadAnswer struct {
+	response *apiv1.WorkResponse
+	took     time.Duration
+}
+
+// upload returns the first answer to the patient request or a duplicate, or the patient request's error.
+func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval time.Duration) (uploadAnswer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answered, failed := make(chan *apiv1.WorkResponse), make(chan error, 1)
+	answered, failed := make(chan uploadAnswer), make(chan error, 1)
 	send := func(limit time.Duration) error {
+		sent := time.Now()
 		res, err := s.sendBeside(ctx, limit, m)
 		if err != nil {
 			return err
 		}
 		select {
-		case answered <- res:
+		case answered <- uploadAnswer{res, time.Since(sent)}:
 		case <-ctx.Done():
 		}
 		return nil
@@ -175,15 +181,15 @@ func (s *session) upload(
 	client := s.worker.client
 	for began := time.Now(); ; {
 		select {
-		case res := <-answered:
-			return res, nil
+		case answer := <-answered:
+			return answer, nil
 		case err := <-failed:
-			return nil, cmp.Or(err, ctx.Err())
+			return uploadAnswer{}, cmp.Or(err, ctx.Err())
 		case <-time.After(interval):
 		}
 		interval = min(2*interval, maxDuplicateInterval)
 		client.noteRetriedTransfer(uploadCall.transfer, began, wire.ErrSilent)
-		if client.router.Delay() < quickRequest { // otherwise the patient request is filling the link
+		if !client.router.IsLinkFull() { // otherwise the patient request is under way
 			go send(min(interval, conn.TryTimeout))
 		}
 	}

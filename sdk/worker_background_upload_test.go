@@ -132,8 +132,8 @@ func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T)
 				t.Fatalf("the lease is over after %v", time.Since(proxy.began))
 			}
 		}
-		proxy.wantPassed(t, 1, 43*time.Second)
-		proxy.wantPassed(t, 2, 83*time.Second)
+		proxy.wantPassed(t, 1, 45*time.Second)
+		proxy.wantPassed(t, 2, 85*time.Second)
 		proxy.wantPassed(t, 3, 17*time.Second)
 		proxy.mu.Lock()
 		defer proxy.mu.Unlock()
@@ -144,28 +144,35 @@ func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T)
 }
 
 func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
+	const usual = 8 // tries of a message, which take 22 s if all are lost
+	badGateway := errors.New("bad gateway")
+	losing := func(isLost func(n int, index uint64) bool) func(int, uint64) (time.Duration, error) {
+		return func(n int, index uint64) (time.Duration, error) {
+			return map[bool]time.Duration{true: lostRequest}[isLost(n, index)], nil
+		}
+	}
 	for name, test := range map[string]struct {
-		large func(n int, index uint64) (time.Duration, error)
 		index uint64
 		by    time.Duration
+		large func(n int, index uint64) (time.Duration, error)
 	}{
-		"a frozen node gets two": {index: 2, by: 4 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
-			return map[bool]time.Duration{true: lostRequest}[n <= 2], nil
-		}},
-		"a duplicate fails": {index: 1, by: 23 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
-			if n > 2 {
-				return 0, errors.New("bad gateway")
+		"a frozen node gets three": {2, 6 * time.Second, losing(func(n int, _ uint64) bool { return n <= 3 })},
+		// The first upload passes after 7 s, which must not delay the duplicate of the second.
+		"requests of both uploads": {2, 30 * time.Second, losing(func(n int, _ uint64) bool {
+			return n <= usual+3 || n == usual+5
+		})},
+		"one never passes": {2, 142 * time.Second, losing(func(_ int, index uint64) bool { return index == 1 })},
+		"a duplicate fails": {1, 42 * time.Second, func(n int, _ uint64) (time.Duration, error) {
+			if n > usual+1 {
+				return 0, badGateway
 			}
 			return 20 * time.Second, nil
 		}},
-		"the long request fails": {index: 2, by: 3 * time.Second, large: func(n int, _ uint64) (time.Duration, error) {
-			if n == 2 {
-				return 0, errors.New("bad gateway")
+		"the patient request fails": {2, 22 * time.Second, func(n int, _ uint64) (time.Duration, error) {
+			if n == usual+1 {
+				return 0, badGateway
 			}
-			return map[bool]time.Duration{true: lostRequest}[n == 1], nil
-		}},
-		"one never passes": {index: 2, by: 125 * time.Second, large: func(_ int, i uint64) (time.Duration, error) {
-			return map[bool]time.Duration{true: lostRequest}[i == 1], nil
+			return map[bool]time.Duration{true: lostRequest}[n <= usual], nil
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -178,7 +185,7 @@ func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
 				proxy.wantPassed(t, test.index, test.by)
 				proxy.mu.Lock()
 				defer proxy.mu.Unlock()
-				if proxy.logs != len(proxy.passed) {
+				if proxy.logs < len(proxy.passed) || proxy.logs > 2 {
 					t.Errorf("%d logs have passed with %d reports", proxy.logs, len(proxy.passed))
 				}
 			})

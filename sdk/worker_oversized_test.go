@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -54,7 +55,8 @@ func (p *limitedProxy) SendWork(
 func pollThrough(t *testing.T, proxy apiv1connect.FanfoldClient) *polledWork {
 	t.Helper()
 	quiet := slog.New(slog.DiscardHandler)
-	client, err := NewClient(ClientConfig{Addresses: []string{"proxy.invalid:1"}, Logger: quiet})
+	noDial := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed } // for probes
+	client, err := NewClient(ClientConfig{Addresses: []string{"proxy.invalid:1"}, Logger: quiet, Dialer: noDial})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,6 +85,7 @@ type session struct {
 	stalledUntil time.Time   // see noteStall; zero once the stall is over
 
 	slow       slowUpload
+	copies     reportCopies
 	background *backgroundUpload // nil unless one is under way
 
 	outage outage

@@ -3,7 +3,6 @@ package sdk
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,9 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
-// On a slow link, heartbeats and small reports wait behind large results. The lease would run out,
-// which stops the tasks that must not overlap, and the tasks of those reports would time out and run
-// again. So the worker sends both beside its link, in requests of their own.
+// On a slow link, heartbeats wait behind large results. The lease would run out, which stops the
+// tasks that must not overlap. So the worker sends heartbeats beside its link, in requests of their own.
 
 const (
 	// maxSlowUpload limits that time, because nothing proves that the upload advances.
@@ -28,12 +26,11 @@ const (
 
 // slowUpload is the state of those requests. Guarded by session.mu.
 type slowUpload struct {
-	watched    bool      // a check is pending
-	heard      bool      // the link has delivered a message since the last check
-	heardAt    time.Time // of the last check that found heard set
-	since      time.Time // of the first check that found large reports after the link's last answer, or zero
-	lastBeat   time.Time
-	overtaking bool // a request with small reports is unanswered
+	watched  bool      // a check is pending
+	heard    bool      // the link has delivered a message since the last check
+	heardAt  time.Time // of the last check that found heard set
+	since    time.Time // of the first check that found large reports after the link's last answer, or zero
+	lastBeat time.Time
 }
 
 // note is called for each message of the link. It reads no clock, because it is on every task's path.
@@ -80,6 +77,7 @@ func (s *session) checkUpload() {
 	if u.heard {
 		u.heard, u.heardAt = false, now
 	}
+	s.forgetArrivedLogs()
 	parts, size := s.unansweredParts()
 	// The next link sends the reports again, and thereby resumes the checks.
 	isCutOff := !s.connected && s.leaseOver()
@@ -99,8 +97,8 @@ func (s *session) checkUpload() {
 		u.lastBeat = now
 		go s.beatBeside(s.ttl)
 	}
-	if waited >= s.ttl/checksPerTTL && !u.overtaking {
-		s.sendSmallParts(parts)
+	if waited >= s.ttl/checksPerTTL && !s.link.polling {
+		s.sendCopies(parts)
 	}
 }
 
@@ -139,56 +137,8 @@ func (s *session) beatBeside(limit time.Duration) {
 	s.extend(sent)
 	if since := s.slow.since; !since.IsZero() && time.Since(since) > s.ttl/2 && client.transferWarnings.isDue() {
 		s.log.Warn("the upload of a large value is slow; other large results wait behind it, and their tasks' " +
-			"timeouts keep running: lower the worker's concurrency, or return less")
+			"timeouts keep running: lower the worker's concurrency, or return less; if its lease runs out, lengthen it")
 	}
-}
-
-// sendSmallParts sends copies of the oldest small reports and journal writes. Precondition: mu is held.
-func (s *session) sendSmallParts(unanswered []messagePart) {
-	var parts []messagePart
-	hasLarge := false
-	for _, p := range unanswered {
-		if p.size() >= largeReport {
-			hasLarge = true
-		} else if p.write != nil || s.journals.all[p.fence()] == nil { // a report follows its attempt's write
-			parts = append(parts, p)
-		}
-	}
-	// Copies of a stream's own backlog would only make that longer.
-	if len(parts) == 0 || (!hasLarge && !s.link.polling) {
-		return
-	}
-	slices.SortFunc(parts, func(a, b messagePart) int { return cmp.Compare(a.fence().index, b.fence().index) })
-	m, size := new(apiv1.WorkRequest), 0
-	for _, p := range parts {
-		if size >= largeReport {
-			break
-		}
-		size += p.size()
-		if p.write != nil {
-			m.JournalWrites = append(m.JournalWrites, p.write)
-			continue
-		}
-		m.Reports = append(m.Reports, p.report)
-		if l := s.finalLog(p.fence()); l != nil {
-			m.Logs = append(m.Logs, l)
-			size += l.SizeVT()
-		}
-	}
-	s.slow.overtaking = true
-	go s.overtake(2*s.ttl, m)
-}
-
-// overtake sends those copies. It leaves a rejection to the original, or both would be handled.
-func (s *session) overtake(limit time.Duration, m *apiv1.WorkRequest) {
-	res, _ := s.sendBeside(s.life, limit, m) // after a failure, the next check sends them again
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.slow.overtaking = false
-	acks := slices.DeleteFunc(res.GetAcks(), func(ack *apiv1.Ack) bool {
-		return !ack.Accepted && ack.Code != "STALE" && ack.Code != "CANCELED"
-	})
-	s.apply(&apiv1.WorkResponse{Acks: acks})
 }
 
 // messagePart is a report or a journal write.
@@ -200,6 +150,15 @@ type messagePart struct {
 func (p messagePart) size() int { return p.report.SizeVT() + p.write.SizeVT() }
 
 func (p messagePart) fence() fence { return fenceOf(cmp.Or(p.report.GetFence(), p.write.GetFence())) }
+
+// isUnanswered reports whether the part still waits for its acknowledgment. Precondition: mu is held.
+func (s *session) isUnanswered(p messagePart) bool {
+	if p.write != nil {
+		w := s.journals.all[p.fence()]
+		return w != nil && w.msg == p.write
+	}
+	return p.report != nil && s.reports[p.fence()] == p.report
+}
 
 // unansweredParts returns the unacknowledged parts and their size, without those that a proxy rejects.
 // Precondition: mu is held.

@@ -219,10 +219,11 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	}
 	size := s.takeReports(m)
 	size += s.takeWrites(m)
-	s.watchUpload(size)
 	if len(s.logs.all) > 0 && (beat || s.logs.due || m.Reports != nil) {
 		s.takeLogs(m)
 	}
+	s.keepHeldUpLogs(m, size)
+	s.watchUpload(size)
 	for f, p := range s.progress {
 		m.Progress = append(m.Progress, p)
 		delete(s.progress, f)
@@ -268,6 +269,7 @@ func (s *session) takeReports(m *apiv1.WorkRequest) (size int) {
 	n, most := 0, s.reportsPerMessage()
 	for n < len(s.waiting) && n < most && (n == 0 || size < maxReportBytes) {
 		r := s.waiting[n]
+		f := fenceOf(r.Fence)
 		size += len(r.GetResult().GetInline()) + 64
 		for _, one := range r.Items {
 			size += len(one) + 2
@@ -275,7 +277,13 @@ func (s *session) takeReports(m *apiv1.WorkRequest) (size int) {
 		for _, one := range r.Replies {
 			size += one.SizeVT()
 		}
-		if l := s.finalLog(fenceOf(r.Fence)); l != nil {
+		if b := s.logs.take(f); b != nil {
+			if s.finalLogs == nil {
+				s.finalLogs = map[fence]*apiv1.TaskLog{}
+			}
+			s.finalLogs[f] = b.msg
+		}
+		if l := s.finalLogs[f]; l != nil {
 			m.Logs = append(m.Logs, l)
 			size += proto.Size(l)
 		}
@@ -286,17 +294,6 @@ func (s *session) takeReports(m *apiv1.WorkRequest) (size int) {
 		s.waiting = s.waiting[n:]
 	}
 	return size
-}
-
-// finalLog returns the lines that go with an attempt's report, or nil. Precondition: mu is held.
-func (s *session) finalLog(f fence) *apiv1.TaskLog {
-	if b := s.logs.take(f); b != nil {
-		if s.finalLogs == nil {
-			s.finalLogs = map[fence]*apiv1.TaskLog{}
-		}
-		s.finalLogs[f] = b.msg
-	}
-	return s.finalLogs[f]
 }
 
 // pauseHeartbeats stops the heartbeats of an idle worker while the simulated network is stable, and
@@ -431,10 +428,8 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	began := time.Now()
-	var err error
-	if size < largeReport || !hasLargePart(m) {
-		err = client.router.SendWork(p.ctx, p.base, size, send)
-	} else if err = client.router.SendWorkOnce(p.ctx, p.base, size, send); errors.Is(err, wire.ErrSilent) {
+	err := client.router.SendWork(p.ctx, p.base, size, send)
+	if errors.Is(err, wire.ErrSilent) && hasLargePart(m) {
 		s.startBackgroundUpload(m)
 		return p.Send(m)
 	}

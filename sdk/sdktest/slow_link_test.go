@@ -172,8 +172,15 @@ func TestSlowLink_AHelloDoesNotRestartAnUpload(t *testing.T) {
 	})
 }
 
-func TestSlowLink_ASmallResultOvertakesLargeOnes(t *testing.T) {
-	short := sdk.NewTask("short", func(context.Context, int) (int, error) { return 1, nil }, sdk.Timeout(time.Second))
+func TestSlowLink_ASmallResultOvertakesLargeOnesWithItsLog(t *testing.T) {
+	lines := []string{"one", "two", "three", "four"}
+	short := sdk.NewTask("short", func(ctx context.Context, _ int) (int, error) {
+		for _, line := range lines {
+			time.Sleep(time.Second)
+			sdk.Log(ctx).Info(line)
+		}
+		return 1, nil
+	}, sdk.Timeout(5*time.Second))
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		client := c.Client()
@@ -190,6 +197,16 @@ func TestSlowLink_ASmallResultOvertakesLargeOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(70 * time.Second)
+		var logged []string
+		for entry, err := range client.Logs(t.Context(), job.ID(), sdk.LogFilter{}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			logged = append(logged, entry.Line.Text)
+		}
+		if !slices.Equal(logged, lines) {
+			t.Errorf("the log is %q", logged)
+		}
 		if got := attemptsOf(t, client, job.ID()); !slices.Equal(got, []string{"SUCCESS"}) {
 			t.Errorf("attempts %q", got)
 		}

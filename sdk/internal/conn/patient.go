@@ -54,8 +54,12 @@ type delay struct {
 // worker's messages get more time accordingly.
 func (r *Router) NoteDelay(took time.Duration) { r.delay.Store(&delay{took, time.Now()}) }
 
-// Delay returns the duration of the latest NoteDelay, or 0 if that is no longer recent.
-func (r *Router) Delay() time.Duration {
+// IsLinkFull reports whether small requests currently wait behind an upload. A frozen node does not
+// have that effect: it answers none, and the other nodes answer at once.
+func (r *Router) IsLinkFull() bool { return r.recentDelay() >= time.Second }
+
+// recentDelay returns the duration of the latest NoteDelay, or 0 if that is no longer recent.
+func (r *Router) recentDelay() time.Duration {
 	if d := r.delay.Load(); d != nil && time.Since(d.noted) < delayLasts {
 		return d.took
 	}

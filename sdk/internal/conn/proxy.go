@@ -148,28 +148,17 @@ type pollRequest func(ctx context.Context, wait time.Duration) error
 // Poll makes an idempotent request, and repeats it while it times out. If waits is set, it is a
 // long poll.
 func (r *Router) Poll(ctx context.Context, base string, waits bool, request pollRequest) error {
-	return r.repeatTimeouts(ctx, base, pollTries, waits, 0, request)
+	return r.repeatTimeouts(ctx, base, waits, 0, request)
 }
 
 // SendWork is like Poll, for a worker's message of about size bytes.
 func (r *Router) SendWork(ctx context.Context, base string, size int, send func(context.Context) error) error {
-	return r.sendWork(ctx, base, pollTries, size, send)
-}
-
-// SendWorkOnce is like SendWork, but returns wire.ErrSilent after the first timeout.
-func (r *Router) SendWorkOnce(ctx context.Context, base string, size int, send func(context.Context) error) error {
-	return r.sendWork(ctx, base, 1, size, send)
-}
-
-func (r *Router) sendWork(ctx context.Context, base string, tries, size int, send func(context.Context) error) error {
 	request := func(ctx context.Context, _ time.Duration) error { return send(ctx) }
-	return r.PastBodyLimit(size, func() error { return r.repeatTimeouts(ctx, base, tries, false, size, request) })
+	return r.PastBodyLimit(size, func() error { return r.repeatTimeouts(ctx, base, false, size, request) })
 }
 
-func (r *Router) repeatTimeouts(
-	ctx context.Context, base string, tries int, waits bool, size int, request pollRequest,
-) error {
-	for n := range tries {
+func (r *Router) repeatTimeouts(ctx context.Context, base string, waits bool, size int, request pollRequest) error {
+	for n := range pollTries {
 		wait, limit := time.Duration(0), min(r.timeoutOfTry(base, n), askTimeout)
 		if waits {
 			wait = PollWait
@@ -181,7 +170,7 @@ func (r *Router) repeatTimeouts(
 		}
 		allowance, worthwhile := r.uplink.begin(size)
 		limit = max(limit, min(allowance, maxMessageAllowance))
-		limit += 2 * r.Delay() // a new connection needs two round trips
+		limit += 2 * r.recentDelay() // a new connection needs two round trips
 		began := time.Now()
 		try, cancel := context.WithCancel(ctx)
 		stop := timeout.AfterFunc(wait+limit, cancel)
@@ -200,7 +189,7 @@ func (r *Router) repeatTimeouts(
 			return err
 		}
 		r.NoteTimeout(base)
-		if len(r.cfg.URLs) > 1 {
+		if len(r.cfg.URLs) > 1 || (size >= largeRequest && r.IsLinkFull()) {
 			break
 		}
 	}
