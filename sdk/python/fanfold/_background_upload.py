@@ -1,9 +1,9 @@
 """Delivers a polling worker's large reports over a slow link.
 
 The worker's requests have short timeouts, so that a frozen node holds up no report. On a slow link,
-a large report would never meet them. So after its first timeout it is uploaded in the background,
-where nothing small waits behind it. It gets one patient request. That one may be lost, so short
-duplicates follow at growing intervals.
+a large report would never meet them. So when its tries have timed out, it is uploaded in the
+background, where nothing small waits behind it. It gets one patient request. That one may be lost,
+so short duplicates follow at growing intervals.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ._session import Message, Session
 from ._wire import TRY_TIMEOUT, Lost, Refused
 
 _PATIENT_TIMEOUT = 120.0  # a node waits no longer for the body of a request
-# An upload or a heartbeat that takes longer shows a slow link. It is also the first interval.
+# An upload that takes longer shows a slow link. It is also the first interval.
 _QUICK = 1.0
 _MAX_INTERVAL = 15.0  # the cluster repeats a task that is not reported 20 s after its timeout
 _WARN_AFTER = 5.0  # outlasts a failover
@@ -36,7 +36,7 @@ class BackgroundUpload:
         self._session, self._requests = session, requests
         self._queue = session.outbox.uploading
         self._current: Abandon | None = None  # of the upload that is under way
-        self._last_took = 0.0  # of the previous report; 0 before the first has passed
+        self._last_took = 0.0  # of the request that delivered the previous report; 0 before that
 
     def large_reports(self, message: Message) -> list[Entry]:
         """A goodbye keeps its reports, because it would end the session before them."""
@@ -81,16 +81,16 @@ class BackgroundUpload:
 
     def _deliver(self, entry: Entry, abandon: Abandon) -> None:
         session, began = self._session, time.monotonic()
-        response = self._upload(entry, abandon)
+        answer = self._upload(entry, abandon)
         abandon.set()
         with session.lock:
             if self._current is not abandon:
                 return
-            self._last_took = time.monotonic() - began
             del self._queue[0]
-            if response is not None:
+            if answer is not None:
+                response, self._last_took = answer
                 session.receive(response)
-            elif self._last_took >= _PATIENT_TIMEOUT:  # the others may pass
+            elif time.monotonic() - began >= _PATIENT_TIMEOUT:  # the others may pass
                 self._queue.append(entry)
             else:  # the channel knows what to do about an error
                 session.outbox.unsent += [entry, *self._queue]
@@ -98,16 +98,21 @@ class BackgroundUpload:
             self._start_next()
             session.lock.notify_all()  # a goodbye may be waiting
 
-    def _upload(self, entry: Entry, abandon: Abandon) -> Message | None:
-        """Returns the first response, or None if the patient request fails before that."""
+    def _upload(self, entry: Entry, abandon: Abandon) -> tuple[Message, float] | None:
+        """Returns the first response, or None if the patient request fails before that.
+
+        Its duration leaves out the requests that were lost, which say nothing about the link.
+        """
         session, began = self._session, time.monotonic()
-        responses: queue.SimpleQueue[Message | None] = queue.SimpleQueue()
+        responses: queue.SimpleQueue[tuple[Message, float] | None] = queue.SimpleQueue()
 
         def send(timeout: float) -> None:
             with session.lock:
                 request = session.request_of([entry])
+            sent = time.monotonic()
             with contextlib.suppress(Lost, Refused, Error, ValueError):
-                responses.put(self._requests.send(request, timeout, abandon))
+                response = self._requests.send(request, timeout, abandon)
+                responses.put((response, time.monotonic() - sent))
 
         def send_patiently() -> None:
             send(_PATIENT_TIMEOUT)
@@ -122,6 +127,6 @@ class BackgroundUpload:
             if time.monotonic() - began >= _WARN_AFTER:
                 with session.lock:
                     session.outbox.warn_of_stalled_upload(entry)
-            if self._requests.delay() < _QUICK:  # otherwise the patient request fills the link
+            if not self._requests.is_link_full():  # otherwise the patient request is under way
                 start(functools.partial(send, min(interval, TRY_TIMEOUT)))
         return None

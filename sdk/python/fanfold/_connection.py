@@ -232,8 +232,7 @@ class Connection(threading.Thread):
                 if not (message := session.next_message(now)):
                     session.lock.wait(max(0.001, session.next_due() - now))
                     continue
-                if "reports" in message:
-                    self._slow_upload.note_reports(now)
+                self._slow_upload.note_message(message, now)
             try:
                 channel.send(message)
             except (Lost, Refused, Error, ValueError):

@@ -29,8 +29,13 @@ _STALLED_WARNING = (
 )
 _SLOW_WARNING = (
     "the upload of the result of job %s is slow; other large results wait behind it, and their "
-    "tasks' timeouts keep running: lower the worker's concurrency, or return less"
+    "tasks' timeouts keep running: lower the worker's concurrency, or return less; if its lease "
+    "runs out, lengthen it"
 )
+
+
+def size_of_log(log: dict[str, Any]) -> int:
+    return sum(len(line["text"]) for line in log["lines"])
 
 
 def _is_final(ack: dict[str, Any]) -> bool:
@@ -48,7 +53,7 @@ class Entry:
         self.size = (
             64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
         )
-        self.size += sum(len(line["text"]) for line in log["lines"]) if log else 0
+        self.size += size_of_log(log) if log else 0
 
 
 class Outbox:
@@ -59,6 +64,7 @@ class Outbox:
         self.unsent: list[Entry] = []
         self.uploading: list[Entry] = []  # see BackgroundUpload
         self.took_much = False  # for the latest message
+        self.last_large: Entry | None = None  # the last report of the latest such message
         self._deferred: list[Entry] = []  # the leader asked for them later
         self._oversized: set[Entry] = set()  # see set_aside
         self._warning_due = -math.inf
@@ -124,6 +130,9 @@ class Outbox:
     def _deliverable(self) -> list[Entry]:
         return [entry for entry in self.unanswered.values() if entry not in self._oversized]
 
+    def is_unanswered(self, entry: Entry | None) -> bool:
+        return entry is not None and self.unanswered.get(fence_of(entry.report["fence"])) is entry
+
     def has_large_report(self) -> bool:
         return any(entry.size >= _LARGE_REPORT for entry in self._deliverable())
 
@@ -171,6 +180,8 @@ class Outbox:
             size += self.unsent[n].size
             n += 1
         self.took_much = size >= _LARGE_REPORT
+        if self.took_much:
+            self.last_large = self.unsent[n - 1]
         taken, self.unsent = self.unsent[:n], self.unsent[n:]
         return [r.report for r in taken], [r.log for r in taken if r.log]
 

@@ -102,3 +102,7 @@ class PatientRequests:
         """The latest such duration, or 0 if that is no longer recent."""
         took, noted = self._delay
         return took if time.monotonic() - noted < _DELAY_LASTS else 0.0
+
+    def is_link_full(self) -> bool:
+        """A frozen node has no such effect: it answers nothing, and the others answer at once."""
+        return self.delay() >= 1.0

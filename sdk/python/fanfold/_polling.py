@@ -70,7 +70,7 @@ class Polling:
             self._send_in_parts(message)
             return
         is_large = bool(self._background.large_reports(message))
-        call = functools.partial(self._send_work, request, 1 if is_large else _TRIES)
+        call = functools.partial(self._send_work, request, is_large)
         try:
             response = self._nodes.body_limit.confirm(size, call) if reports else call()
         except Lost as e:
@@ -90,18 +90,18 @@ class Polling:
         with session.lock:
             session.receive(response)
 
-    def _send_work(self, request: Message, tries: int) -> Message:
+    def _send_work(self, request: Message, is_large: bool) -> Message:
         """Repeats a request once if a backend is down.
 
         After a new hello, a proxy that takes turns could send it to the same backend every time.
         """
         try:
-            return self._call("SendWork", request, waits=False, tries=tries)
+            return self._call("SendWork", request, waits=False, is_large=is_large)
         except Refused as e:
             # The node may have got the request, and would store its logs twice.
             if e.error._proxy_status not in _BACKEND_DOWN or request["work"].get("logs"):
                 raise
-        return self._call("SendWork", request, waits=False, tries=tries)
+        return self._call("SendWork", request, waits=False, is_large=is_large)
 
     def _send_in_parts(self, message: Message) -> None:
         part = "logs" if message.get("logs") else "reports"  # logs come first
@@ -137,15 +137,16 @@ class Polling:
         self._revoked = lost + [r["fence"] for r in response.get("revokes", [])]
         return response
 
-    def _call(self, method: str, request: Message, waits: bool, tries: int = _TRIES) -> Message:
+    def _call(self, method: str, request: Message, waits: bool, is_large: bool = False) -> Message:
         """Repeats a request that times out: the proxy may send the next one to another node."""
-        for attempt in range(1, tries):
+        for attempt in range(1, _TRIES):
             try:
                 return self._try(method, request, waits, attempt)
             except Lost as e:
-                if not isinstance(e.__cause__, socket.timeout):
+                is_futile = is_large and self._patient.is_link_full()
+                if is_futile or not isinstance(e.__cause__, socket.timeout):
                     raise
-        return self._try(method, request, waits, tries)
+        return self._try(method, request, waits, _TRIES)
 
     def _try(self, method: str, request: Message, waits: bool, attempt: int) -> Message:
         timeout = self._nodes.try_timeout(attempt)

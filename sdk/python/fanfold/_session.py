@@ -6,6 +6,7 @@ import logging
 import math
 import secrets
 import time
+from collections.abc import Sequence
 from typing import Any
 
 from ._dispatcher import Dispatcher
@@ -96,9 +97,10 @@ class Session:
         """The SendWorkRequest for a message."""
         return {"session": self.id, "namespace": self._identity["namespace"], "work": message}
 
-    def request_of(self, entries: list[Entry]) -> Message:
+    def request_of(self, entries: list[Entry], earlier_logs: Sequence[Message] = ()) -> Message:
         reports = self._for_node([entry.report for entry in entries])
-        return self.request({"reports": reports, "logs": [e.log for e in entries if e.log]})
+        final_logs = [entry.log for entry in entries if entry.log]
+        return self.request({"reports": reports, "logs": [*earlier_logs, *final_logs]})
 
     def _for_node(self, reports: list[Message]) -> list[Message]:
         return [for_release_0_3(r) for r in reports] if self._release < (0, 4) else reports

@@ -13,14 +13,16 @@ import math
 import threading
 import time
 
+from ._attempt import fence_of
 from ._errors import Error
-from ._outbox import Entry
+from ._outbox import Entry, size_of_log
 from ._patient import PatientRequests, start
 from ._session import Message, Session
 from ._wire import Lost, Refused
 
 _MAX_WAIT = 300.0  # because nothing proves that the upload advances
 _MAX_IDLE = 30.0  # a proxy closes an unused connection after about a minute
+_MAX_HELD_UP_LOGS = 2 << 20
 _CHECKS_PER_TTL = 15
 # The heartbeats do not wait for each other: a full link loses packets, and TCP then takes longer
 # than the lease to repeat one.
@@ -36,6 +38,9 @@ class SlowUpload:
         self._large_since = math.inf  # of the first check that found large reports
         self._last_beat = -math.inf
         self._overtaking = False  # a request with small reports is unanswered
+        # Each waits in the stream for as long as the report in front of it is unanswered.
+        self._logs: list[tuple[Message, Entry | None]] = []
+        self._log_bytes = 0
 
     def watch(self, ended: threading.Event) -> None:
         session = self._session
@@ -44,16 +49,31 @@ class SlowUpload:
                 self._check(time.monotonic())
         self._requests.close_idle()
 
-    def note_reports(self, now: float) -> None:
-        """The first heartbeat starts with large reports, while a new connection is still quick."""
-        if self._session.outbox.took_much and self._is_beat_due(now):
+    def note_message(self, message: Message, now: float) -> None:
+        """Is called for each message before it is sent."""
+        outbox = self._session.outbox
+        if not self.polls and outbox.is_unanswered(outbox.last_large):
+            for log in message.get("logs", ()):
+                self._keep(log)
+        # The first heartbeat starts with large reports, while a new connection is still quick.
+        if "reports" in message and outbox.took_much and self._is_beat_due(now):
             self._check(now)
+
+    def _keep(self, log: Message) -> None:
+        outbox = self._session.outbox
+        own = outbox.unanswered.get(fence_of(log["fence"]))
+        is_final = own is not None and own.log is log  # it stays with its report anyway
+        if not is_final and self._log_bytes < _MAX_HELD_UP_LOGS:
+            self._logs.append((log, outbox.last_large))
+            self._log_bytes += size_of_log(log)
 
     def _is_beat_due(self, now: float) -> bool:
         return now - self._last_beat >= self._session.ttl / _BEATS_PER_TTL
 
     def _check(self, now: float) -> None:
         session = self._session
+        self._logs = [kept for kept in self._logs if session.outbox.is_unanswered(kept[1])]
+        self._log_bytes = sum(size_of_log(log) for log, _ in self._logs)
         if not session.outbox.is_large():
             self._large_since = math.inf
             if now - self._last_beat > _MAX_IDLE:
@@ -69,13 +89,18 @@ class SlowUpload:
             self._last_beat = now
             request = session.request({"heartbeat": True}) | {"held": session.held()}
             start(functools.partial(self._beat, request))
-        if waited < session.ttl / _CHECKS_PER_TTL or self._overtaking:
+        if self.polls or self._overtaking or waited < session.ttl / _CHECKS_PER_TTL:
             return
-        # Copies of a stream's own backlog would only make that longer.
-        is_useful = self.polls or session.outbox.has_large_report()
-        if is_useful and (entries := session.outbox.oldest_small()):
+        # Copies of a backlog of small reports would only make that longer.
+        if session.outbox.has_large_report() and (entries := session.outbox.oldest_small()):
             self._overtaking = True
-            start(functools.partial(self._overtake, entries, session.request_of(entries)))
+            request = session.request_of(entries, self._held_up_logs(entries))
+            start(functools.partial(self._overtake, entries, request))
+
+    def _held_up_logs(self, entries: list[Entry]) -> list[Message]:
+        """The leader drops the lines that arrive after their report, so its copy carries them."""
+        fences = {fence_of(entry.report["fence"]) for entry in entries}
+        return [log for log, _ in self._logs if fence_of(log["fence"]) in fences]
 
     def _waited(self, now: float) -> float:
         return now - max(self._large_since, self._session.answered_at)

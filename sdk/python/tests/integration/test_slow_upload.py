@@ -23,7 +23,8 @@ from fanfold.testing import running_worker
 def test_an_upload_that_outlasts_the_lease_repeats_no_task(
     route, fanfold_node, fanfold_client, eventually, caplog, monkeypatch
 ):
-    monkeypatch.setattr("fanfold._wire.Nodes.try_timeout", lambda *_: 1.0)
+    monkeypatch.setattr("fanfold._wire.Nodes.try_timeout", lambda *_: 0.5)
+    monkeypatch.setattr("fanfold._polling._TRIES", 2)
     monkeypatch.setattr("fanfold._background_upload._WARN_AFTER", 2.0)
     started, finish, returned = threading.Event(), threading.Event(), threading.Event()
 
@@ -38,22 +39,32 @@ def test_an_upload_that_outlasts_the_lease_repeats_no_task(
         returned.set()
         return "x" * length
 
+    lines = ["one", "two", "three"]
+
+    @task("logs")
+    def logs(_):
+        for line in lines:
+            current().log(line)
+            time.sleep(0.4)
+
     with (
         client_by(route, fanfold_node, namespace=fanfold_client.namespace) as (own, relay),
-        running_worker(Worker(own, [exclusive, text], lease=4, drain=0.1)),
+        running_worker(Worker(own, [exclusive, text, logs], lease=4, drain=0.1)),
     ):
         jobs = [fanfold_client.submit(exclusive, 0, unique=Unique("a"))]
         eventually(started.is_set)
         relay.bytes_per_second = 50_000
         jobs.append(fanfold_client.submit(text, 200_000))  # about 5 s in JSON
         eventually(returned.is_set)
-        jobs.append(fanfold_client.submit(text, 1))
-        assert jobs[2].result(60) == "x"
+        jobs.append(fanfold_client.submit(logs, 0))
+        jobs[2].result(60)
         assert attempts_of(fanfold_client, jobs[1]) != [("SUCCESS", "")]  # it was overtaken
         assert jobs[1].result(60) == "x" * 200_000
         finish.set()
         jobs[0].result(60)
     assert [attempts_of(fanfold_client, job) for job in jobs] == [[("SUCCESS", "")]] * 3
+    logged = fanfold_client.call("ListLogs", {"id": jobs[2].id})["entries"]
+    assert [entry["line"]["text"] for entry in logged] == lines
     assert f"the upload of the result of job {jobs[1].id}" in caplog.text
 
 
@@ -100,7 +111,7 @@ def test_a_background_upload_outlasts_its_patient_request(first, eventually, mon
             raise Lost(EOFError(), True)
         return {"acks": [{"fence": request["work"]["logs"][0]["fence"], "accepted": True}]}
 
-    requests = SimpleNamespace(send=send, delay=lambda: 1.0 if first == "fails" else 0.0)
+    requests = SimpleNamespace(send=send, is_link_full=lambda: first == "fails")
     rest = BackgroundUpload(session, requests).take(message, timed_out=True)
     assert rest == {"reports": message["reports"][1:], "logs": message["logs"][1:]}
     eventually(lambda: not session.outbox.uploading)
