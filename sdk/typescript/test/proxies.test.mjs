@@ -295,3 +295,33 @@ test("a heartbeat tries the smallest report that was set aside, and the next fol
   assert.equal(warnings.length, 1);
   assert.match(warnings[0], /job JA .* raise the proxy's limit/);
 });
+
+test("a large report is repeated at once after its try has reached a frozen node", async (t) => {
+  const methods = [];
+  const nodes = await serve(t, (method) => (methods.push(method) === 1 ? undefined : [200]));
+  const channel = pollChannel(nodes);
+  const { outbox } = channel.session;
+  outbox.wake = () => {};
+  outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(40_000));
+  channel.answered = true;
+  const setTimer = setInterval;
+  t.mock.method(globalThis, "setInterval", (run, ms) => setTimer(run, methods.length === 0 ? 100 : 100 * ms));
+  await channel.send(outbox.take(false));
+  assert.equal(outbox.background.size, 0);
+  assert.ok(methods.length >= 2);
+});
+
+test("a request beside the link starts no search, which would take the turn of a good backend", async (t) => {
+  const nodes = await serve(t, () => [200]);
+  const response = nodes.response.bind(nodes);
+  nodes.response = async (...call) => {
+    const answer = await response(...call);
+    answer.headers["fanfold-follower"] = "1";
+    return answer;
+  };
+  const survey = t.mock.method(nodes, "survey", async () => {});
+  await nodes.post(nodes.pick(), "SendWork", Buffer.alloc(0), 60_000);
+  assert.equal(survey.mock.callCount(), 0);
+  await nodes.post(nodes.pick(), "PutChunk", Buffer.alloc(0), 60_000);
+  assert.equal(survey.mock.callCount(), 1);
+});

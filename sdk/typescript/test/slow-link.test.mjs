@@ -81,7 +81,7 @@ test("a polling worker's large reports leave a message that times out", async (t
   assert.equal(session.take()?.goodbye, undefined);
   await pass(2);
   assert.deepEqual(sizes.map((size) => size > 1000), [true, false]);
-  assert.deepEqual(seen, { tries: 2, passed: { 0: 44, 1: 84, 2: 3 } });
+  assert.deepEqual(seen, { tries: 2, passed: { 0: 44, 1: 84 } });
   assert.ok(session.leaseLeft > 0);
   assert.equal(session.take().goodbye, true);
 });
@@ -89,6 +89,7 @@ test("a polling worker's large reports leave a message that times out", async (t
 const fail = () => assert.fail("bad gateway");
 for (const [name, needs, passed, requeued] of [
   ["a frozen node", (n) => (n === 1 ? lost : 0), { 0: 1, 1: 1 }, 0],
+  ["lost requests of two uploads", (n) => (n <= 3 || n === 5 ? lost : 0), { 0: 7, 1: 8 }, 0],
   ["a duplicate's error", (n, fence) => (n === 1 ? 20_000 : fence === "0" ? fail() : 0), { 0: 20, 1: 20 }, 0],
   ["a report that never passes", (n, fence) => (fence === "0" ? lost : 0), { 1: 120 }, 0],
   ["the patient request's error", fail, {}, 2],

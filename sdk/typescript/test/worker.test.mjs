@@ -212,19 +212,29 @@ describe("a worker", { concurrency: true }, () => {
       returned.open();
       return "x".repeat(length);
     });
-    work([exclusive, text], { concurrency: 3, leaseTtl: "6s" }).on("warning", (warning) => warnings.push(warning));
+    const lines = ["one", "two", "three"];
+    const logs = ff.task("logs", async (_, { log }) => {
+      for (const line of lines) {
+        log(line);
+        await sleep(400);
+      }
+    });
+    const worker = work([exclusive, text, logs], { concurrency: 3, leaseTtl: "6s" });
+    worker.on("warning", (warning) => warnings.push(warning));
     const jobs = [await exclusive.add(0, { unique: { key: "a" } })];
     await started;
 
     for (const stream of relay.connections.filter(({ method }) => method === "Work")) stream.bytesPerSecond = 30_000;
     jobs.push(await text.add(240_000));
     await returned;
-    await (await text.add(1)).result();
+    const small = await logs.add(0);
+    await small.result();
     assert.notDeepEqual(await outcomes(jobs[1]), ["SUCCESS"]); // the small result has overtaken it
     assert.equal((await jobs[1].result({ timeout: "60s" })).length, 240_000);
     finish.open();
     await jobs[0].result();
     assert.deepEqual(await Promise.all(jobs.map(outcomes)), [["SUCCESS"], ["SUCCESS"]]);
+    assert.deepEqual((await small.logs()).map(({ text }) => text), lines);
     assert.match(warnings.join(), new RegExp(`the upload of the result of job ${jobs[1].id} is slow`));
   });
 

@@ -180,7 +180,9 @@ export class Nodes {
     abandoned?.addEventListener("abort", giveUp);
     try {
       const response = await this.response(node, request.end(body));
-      if (response.headers["fanfold-follower"]) this.#lookForLeader(node);
+      // A worker's connection chooses its own route. Through a proxy that takes turns, a search after each of its
+      // requests could leave the turn of a frozen node to every report.
+      if (response.headers["fanfold-follower"] && method !== "SendWork") this.#lookForLeader(node);
       return await readBody(response, () => timer.refresh());
     } finally {
       clearTimeout(timer);

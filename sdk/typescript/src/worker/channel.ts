@@ -18,6 +18,9 @@ const usualSilence = pollWait + pollGrace;
 const maxSilence = 15_000;
 const backendDown = [502, 503, 504];
 const tooSlow = new Error("the reports need more time than a message has");
+const isTooSlow = (error: unknown): boolean => error instanceof Error && error.cause === tooSlow;
+/** The timeouts of the repeats of a large message, which the proxy may send to another node. */
+const largeRepeats = [1000, 1000, 1000, 2000, 1000, 1000, 1000];
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -114,7 +117,7 @@ export class PollChannel implements Channel {
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (error instanceof Error && error.cause === tooSlow) return this.send(background.take(work, true));
+      if (isTooSlow(error)) return this.send(background.take(work, true));
       if (!isOverBodyLimit(error)) throw error;
       if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
@@ -134,7 +137,7 @@ export class PollChannel implements Channel {
     const { uplink } = this.session.nodes;
     const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
       abandoned?.addEventListener("abort", this.onSilence);
-      return this.#call("SendWork", request, silence, isLarge);
+      return isLarge ? this.#sendLarge(request, silence) : this.#call("SendWork", request, silence);
     };
     try {
       return await uplink.measure(request.length, usualSilence, send, maxSilence);
@@ -143,6 +146,17 @@ export class PollChannel implements Channel {
       if (hasLogs || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
     }
     return uplink.measure(request.length, usualSilence, send, maxSilence);
+  }
+
+  async #sendLarge(request: Buffer, firstSilence: number): Promise<WorkResponse> {
+    for (const silence of [firstSilence, ...largeRepeats]) {
+      try {
+        return await this.#call("SendWork", request, silence, true);
+      } catch (error) {
+        if (!isTooSlow(error) || this.background.beside.isLinkFull) throw error;
+      }
+    }
+    throw new Error("no try was answered in time", { cause: tooSlow });
   }
 
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */

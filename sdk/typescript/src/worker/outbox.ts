@@ -56,8 +56,9 @@ const sizeOfEntry = ({ report, log }: Entry): number => 64 + sizeOfOutcome(repor
 /** Whether an acknowledgment leaves nothing more to send. */
 export const isFinal = ({ accepted, code }: Ack): boolean => accepted || code === "STALE" || code === "CANCELED";
 
-export function messageOf(entries: Entry[]): WorkRequest {
-  return { reports: entries.map(({ report }) => report), logs: entries.flatMap(({ log }) => log ?? []) };
+export function messageOf(entries: Entry[], earlierLogs: TaskLog[] = []): WorkRequest {
+  const finalLogs = entries.flatMap(({ log }) => log ?? []);
+  return { reports: entries.map(({ report }) => report), logs: [...earlierLogs, ...finalLogs] };
 }
 
 export class Outbox {
@@ -65,6 +66,11 @@ export class Outbox {
   readonly background = new Set<Entry>();
   /** The reports of the latest message were large. */
   tookMuch = false;
+  /** The last report of the latest such message. */
+  #lastLarge: Entry | undefined;
+  /** Each waits in the stream for as long as the report in front of it is unanswered. */
+  #heldUpLogs: { log: Log; behind: Entry | undefined }[] = [];
+  #heldUpSize = 0;
   readonly #entries = new Map<string, Entry>();
   #unsent: Entry[] = [];
   /** The sizes of the reports that were set aside, until they are answered. */
@@ -121,6 +127,21 @@ export class Outbox {
       size += sizeOfEntry(entry);
     }
     return chosen;
+  }
+
+  #isUnanswered(entry: Entry | undefined): boolean {
+    return entry !== undefined && this.#entries.get(entry.report.fence ?? "") === entry;
+  }
+
+  forgetArrivedLogs(): void {
+    this.#heldUpLogs = this.#heldUpLogs.filter(({ behind }) => this.#isUnanswered(behind));
+    this.#heldUpSize = this.#heldUpLogs.reduce((size, { log }) => size + log.size, 0);
+  }
+
+  /** The leader drops the lines that arrive after their report, so its copy carries them. */
+  heldUpLogs(entries: Entry[]): TaskLog[] {
+    const fences = new Set(entries.map(({ report }) => report.fence));
+    return this.#heldUpLogs.map(({ log }) => log).filter(({ fence }) => fences.has(fence));
   }
 
   /** Gives the reports of a background upload back to the link. */
@@ -201,7 +222,7 @@ export class Outbox {
     const larger = (a: Entry, b: Entry): Entry => (sizeOfOutcome(b.report) > sizeOfOutcome(a.report) ? b : a);
     const { job } = this.#deliverable.reduce(larger);
     const effect = "other large results wait behind it, and their tasks' timeouts keep running";
-    const advice = "lower the worker's concurrency, or return less";
+    const advice = "lower the worker's concurrency, or return less; if its lease runs out, lengthen it";
     this.#warnOfReport(`the upload of the result of job ${job} is slow; ${effect}: ${advice}`);
   }
 
@@ -253,8 +274,9 @@ export class Outbox {
       size += sizeOfEntry(entry);
       if (entry.log) logs.push(entry.log);
     }
-    this.#unsent = this.#unsent.slice(reports.length);
     this.tookMuch = size >= largeReport;
+    if (this.tookMuch) this.#lastLarge = this.#unsent[reports.length - 1];
+    this.#unsent = this.#unsent.slice(reports.length);
     for (const [fence, latest] of updates ? this.#progress : []) {
       if ((size += sizeOf(latest.note)) > maxMessageBytes) break;
       progress.push(latest);
@@ -264,6 +286,9 @@ export class Outbox {
       if (size > maxMessageBytes) break;
       size += 64 + log.size;
       logs.push(this.forget(fence)!);
+      if (!this.#isUnanswered(this.#lastLarge) || this.#heldUpSize > maxSessionLog) continue;
+      this.#heldUpLogs.push({ log, behind: this.#lastLarge });
+      this.#heldUpSize += log.size;
     }
     return { reports, logs, progress };
   }

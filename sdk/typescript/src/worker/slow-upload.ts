@@ -42,6 +42,11 @@ export class SlowUpload {
     return now() - this.#delay.noted < delayLasts ? this.#delay.took : 0;
   }
 
+  /** A frozen node has no such effect: it answers nothing, and the other nodes answer at once. */
+  get isLinkFull(): boolean {
+    return this.delay >= 1000;
+  }
+
   /** Makes one request by the route of the latest link, which may end meanwhile. */
   async send(work: WorkRequest, timeout: number, abandoned?: AbortSignal): Promise<WorkResponse> {
     const { session } = this;
@@ -67,6 +72,7 @@ export class SlowUpload {
   #check(): void {
     const { outbox, ttl, leaseLeft, heardAt } = this.session;
     const { polls } = this.#route;
+    outbox.forgetArrivedLogs();
     if (!outbox.isLarge) {
       this.#largeSince = Infinity;
       return;
@@ -76,9 +82,9 @@ export class SlowUpload {
     const isStalled = !polls && now() - heardAt > ttl;
     if (isStalled || leaseLeft <= 0 || this.#waited > maxWait) return;
     if (this.#isBeatDue) void this.#beat();
-    if (this.#waited < ttl / checksPerTtl || this.#overtaking) return;
-    // Copies of a stream's own backlog would only make that longer.
-    const small = polls || outbox.hasLargeReport ? outbox.oldestSmall() : [];
+    if (polls || this.#overtaking || this.#waited < ttl / checksPerTtl) return;
+    // Copies of a backlog of small reports would only make that longer.
+    const small = outbox.hasLargeReport ? outbox.oldestSmall() : [];
     if (small.length > 0) void this.#overtake(small);
   }
 
@@ -98,7 +104,8 @@ export class SlowUpload {
   /** After a failure, the next check sends the reports again. */
   async #overtake(entries: Entry[]): Promise<void> {
     this.#overtaking = true;
-    const response = await this.send(messageOf(entries), 2 * this.session.ttl).catch(() => undefined);
+    const message = messageOf(entries, this.session.outbox.heldUpLogs(entries));
+    const response = await this.send(message, 2 * this.session.ttl).catch(() => undefined);
     this.#overtaking = false;
     // A rejection is left to the original, or both would be handled.
     this.session.acknowledge(entries, response?.acks.filter(isFinal) ?? []);
