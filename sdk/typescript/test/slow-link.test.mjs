@@ -1,6 +1,7 @@
 // A worker keeps its lease and delivers its reports while large ones fill a slow link. Time is simulated.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
 import { test } from "node:test";
 import { Nodes } from "../dist/wire/nodes.js";
@@ -58,11 +59,23 @@ for (const [heardFor, earliest, latest] of [[400, 300, 320], [20, 45, 52]]) {
   });
 }
 
-test("a polling worker's large reports leave a message that times out", async (t) => {
-  const { session, seen, pass, message, background } = sessionWith(t, [200_000, 200_000, 10], {
-    small: 1500,
-    needs: () => 40_000,
+for (const [small, expected] of [[300, 300], [lost, 1000]]) {
+  test(`a large report waits ${expected} ms for the first heartbeat to a node`, async (t) => {
+    const { session, pass, message, background: { beside } } = sessionWith(t, [200_000], { small });
+    const waits = [];
+    for (const node of ["a", "a", "b"]) {
+      beside.follow(node, true);
+      const began = process.uptime();
+      void Promise.resolve(beside.noteMessage(message)).then(() => waits.push(process.uptime() - began));
+      await pass(1.9);
+      session.extend(process.uptime() * 1000);
+    }
+    assert.deepEqual(waits.map((wait) => Math.round(wait * 1000)), [expected, 0, expected]);
   });
+}
+
+/** Polls with `message`, gets no response, and returns the sizes of its requests so far. */
+function sendInVain(session, background, message) {
   const sizes = [];
   session.nodes.request = () => {
     const request = Promise.withResolvers();
@@ -76,6 +89,29 @@ test("a polling worker's large reports leave a message that times out", async (t
   const channel = new PollChannel(session, "node", {}, () => {}, background);
   channel.answered = true;
   void channel.send(message);
+  return sizes;
+}
+
+for (const [timeouts, tries] of [[0, 8], [7, 8], [8, 1]]) {
+  test(`after ${timeouts} timeouts of chunks, the short tries of a large report end at ${tries}`, async (t) => {
+    const { session, pass, message, background } = sessionWith(t, [100_000]);
+    session.nodes.post = () => Promise.reject(new Error("the probe gets no response"));
+    const timeOut = (timeout) => new Promise((_, reject) => setTimeout(reject, timeout, new Error("no response")));
+    for (let i = 0; i < timeouts; i++) session.nodes.uplink.measure(250_000, 2000, timeOut).catch(() => {});
+    await pass(3);
+    const sizes = sendInVain(session, background, message);
+    await pass(14);
+    assert.equal(sizes.filter((size) => size > 1000).length, tries);
+    assert.equal(session.outbox.background.size, 1);
+  });
+}
+
+test("a polling worker's large reports leave a message that times out", async (t) => {
+  const { session, seen, pass, message, background } = sessionWith(t, [200_000, 200_000, 10], {
+    small: 1500,
+    needs: () => 40_000,
+  });
+  const sizes = sendInVain(session, background, message);
   await pass(83);
   session.leaving = true;
   assert.equal(session.take()?.goodbye, undefined);
@@ -115,4 +151,23 @@ test("the rest of an abandoned upload is discarded", async (t) => {
   over.abort();
   await assert.rejects(upload, /another request passed/);
   await assert.rejects(once(far, "close"), { code: "ECONNRESET" });
+});
+
+test("a ping leaves the connection of the separate heartbeats alone", async (t) => {
+  const ports = [];
+  const server = createHttpServer((request, response) => {
+    ports.push(request.socket.remotePort);
+    response.end();
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const nodes = new Nodes({ urls: [`http://127.0.0.1:${server.address().port}`], namespace: "test" }, "");
+  t.after(() => {
+    nodes.close();
+    server.close();
+  });
+  const beat = () => nodes.post(nodes.pick(), "SendWork", Buffer.alloc(1), lost);
+  await beat();
+  await nodes.ping(nodes.pick());
+  await beat();
+  assert.deepEqual(ports.map((port) => port === ports[0]), [true, false, true]);
 });

@@ -42,6 +42,25 @@ for (const [outage, warnedAt] of [[10, []], [100, [16, 76]]]) {
   });
 }
 
+for (const [cause, chunk, warns] of [["JOB_CANCELED", 1, false], ["TIMEOUT", 1, true], ["LEASE_LOST", 3, true]]) {
+  test(`an upload ends at chunk ${chunk} of 4 after a revocation for ${cause}`, async () => {
+    const nodes = new Nodes({ urls: ["http://127.0.0.1:1"], namespace: "test" }, "");
+    const setup = { memory: new Shared().memory, hello: { queues: [{ queue: "q", slots: 1 }] }, maxPrefetch: 0 };
+    const posted = [];
+    const session = new Session(setup, nodes, ([kind]) => posted.push(kind));
+    let latest;
+    nodes.post = async (_node, _method, request) => {
+      latest = PutChunkRequest.decode(request).index;
+      if (latest === chunk) session.apply({ acks: [], assignments: [], revokes: [{ fence: "F", cause }] });
+    };
+    session.outbox.report({ fence: "F", task: "T", job: "J" }, "1".repeat(900_000));
+    await new Promise(setImmediate);
+    assert.equal(latest, chunk);
+    assert.deepEqual(session.outbox.take(true).reports, [{ fence: "F", task: "T", release: true, leaseLost: true }]);
+    assert.deepEqual(posted, warns ? ["warn"] : []);
+  });
+}
+
 for (const [size, links, count] of [[100_000, 1, 0], [100_000, 3, 1], [9, 3, 0]]) {
   test(`a report of ${size} bytes that outlives ${links} links warns ${count} times`, (t) => {
     let seconds = 0;

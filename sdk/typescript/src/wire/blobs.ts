@@ -1,6 +1,6 @@
 // Transfers the values that are too large for a message. `deadline` is asked for each request.
 import { createHash, randomBytes } from "node:crypto";
-import type { FanfoldError } from "../errors";
+import { FanfoldError } from "../errors";
 import { maxInline } from "../values";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
@@ -12,6 +12,7 @@ export async function upload(
   result: boolean,
   deadline: () => number,
   onRetry?: (error: FanfoldError) => void,
+  isWanted = (): boolean => true,
 ): Promise<Value> {
   const whole = Buffer.from(json);
   const id = randomBytes(16);
@@ -20,6 +21,7 @@ export async function upload(
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
     const attempt = (node: string, timeout: number): Promise<Buffer> => {
+      if (!isWanted()) throw new FanfoldError("CANCELED", "the value is no longer needed");
       const put = (limit: number, abandoned?: AbortSignal): Promise<Buffer> =>
         nodes.post(node, "PutChunk", request, limit, false, abandoned);
       // A rejected result fails a job whose work is done. The caller can submit an input again.

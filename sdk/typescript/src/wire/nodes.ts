@@ -49,6 +49,23 @@ export interface Route {
   proxied: boolean;
 }
 
+interface Agents {
+  http: http.Agent;
+  https: https.Agent;
+}
+
+function agentsFor({ certificates }: Target): Agents {
+  const options = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
+  const agents = { http: new http.Agent(options), https: new https.Agent(options) };
+  if (certificates) {
+    agents.https.createConnection = (connection) => {
+      const secured = { ...(connection as tls.ConnectionOptions), secureContext: secureContext(certificates) };
+      return tls.connect(secured).setNoDelay();
+    };
+  }
+  return agents;
+}
+
 export class Nodes {
   /** A worker was welcomed here, so a 404 means that a proxy has lost its route for now. */
   hasSession = false;
@@ -63,7 +80,9 @@ export class Nodes {
   failsFast = false;
   readonly #target: Target;
   readonly #token: string;
-  readonly #agents: { http: http.Agent; https: https.Agent };
+  readonly #agents: Agents;
+  /** For the requests beside a worker's link. A ping would take their connection, and close it on its timeout. */
+  readonly #sideAgents: Agents;
   /** The ID of the cluster behind the given addresses. */
   #cluster: string | undefined;
   readonly #nextTest = new Map<string, number>();
@@ -79,18 +98,16 @@ export class Nodes {
     this.#token = token;
     this.namespace = target.namespace;
     this.#next = Math.floor(Math.random() * target.urls.length);
-    const options = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
-    this.#agents = { http: new http.Agent(options), https: new https.Agent(options) };
-    if (target.certificates) {
-      this.#agents.https.createConnection = (connection) =>
-        tls.connect({ ...(connection as tls.ConnectionOptions), secureContext: secureContext(target.certificates) }).setNoDelay();
-    }
+    this.#agents = agentsFor(target);
+    this.#sideAgents = agentsFor(target);
   }
 
   close(): void {
     this.closed = true;
-    this.#agents.http.destroy();
-    this.#agents.https.destroy();
+    for (const agents of [this.#agents, this.#sideAgents]) {
+      agents.http.destroy();
+      agents.https.destroy();
+    }
   }
 
   pick(): string {
@@ -98,7 +115,13 @@ export class Nodes {
   }
 
   /** Starts a request. A `background` one does not keep the process alive. */
-  request(node: string, path: string, headers: http.OutgoingHttpHeaders, background = false): http.ClientRequest {
+  request(
+    node: string,
+    path: string,
+    headers: http.OutgoingHttpHeaders,
+    background = false,
+    agents = this.#agents,
+  ): http.ClientRequest {
     if (this.closed) throw closedError();
     const url = new URL(node + path);
     headers["Connect-Protocol-Version"] = "1";
@@ -109,8 +132,8 @@ export class Nodes {
     if (this.#cluster && !this.#target.urls.includes(node)) headers["Fanfold-Cluster"] = this.#cluster;
     const method = path.startsWith(service) ? "POST" : "GET";
     const request = url.protocol === "https:"
-      ? https.request(url, { method, headers, agent: this.#agents.https })
-      : http.request(url, { method, headers, agent: this.#agents.http });
+      ? https.request(url, { method, headers, agent: agents.https })
+      : http.request(url, { method, headers, agent: agents.http });
     if (background) request.on("socket", (socket) => socket.unref());
     return request;
   }
@@ -174,7 +197,9 @@ export class Nodes {
     abandoned?: AbortSignal,
   ): Promise<Buffer> {
     const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
-    const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
+    const isBeside = method === "SendWork"; // the link makes its own requests
+    const agents = isBeside ? this.#sideAgents : this.#agents;
+    const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background, agents);
     const timer = abortWhenSilent(request, timeout, body.length, () => this.uplink.silent(body.length));
     const giveUp = (): void => abandon(request, body.length, new Error("no response, but another request passed"));
     abandoned?.addEventListener("abort", giveUp);
@@ -182,7 +207,7 @@ export class Nodes {
       const response = await this.response(node, request.end(body));
       // A worker's connection chooses its own route. Through a proxy that takes turns, a search after each of its
       // requests could leave the turn of a frozen node to every report.
-      if (response.headers["fanfold-follower"] && method !== "SendWork") this.#lookForLeader(node);
+      if (response.headers["fanfold-follower"] && !isBeside) this.#lookForLeader(node);
       return await readBody(response, () => timer.refresh());
     } finally {
       clearTimeout(timer);

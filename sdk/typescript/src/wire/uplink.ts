@@ -74,6 +74,11 @@ export class Uplink {
     return size >= largeRequest && now() < this.#slowUntil;
   }
 
+  /** Whether large requests keep timing out or need more time, so that a short try would only fill the link. */
+  get isStalled(): boolean {
+    return this.#leastTimeout() > 0;
+  }
+
   /** Learns of any request that a node leaves unanswered. If that is small, the link is not to blame. */
   silent(size: number): void {
     if (size < largeRequest) this.#timeouts = 0;

@@ -153,7 +153,8 @@ export class PollChannel implements Channel {
       try {
         return await this.#call("SendWork", request, silence, true);
       } catch (error) {
-        if (!isTooSlow(error) || this.background.beside.isLinkFull) throw error;
+        const isFutile = this.background.beside.isLinkFull || this.session.nodes.uplink.isStalled;
+        if (!isTooSlow(error) || isFutile) throw error;
       }
     }
     throw new Error("no try was answered in time", { cause: tooSlow });

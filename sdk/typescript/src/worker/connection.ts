@@ -258,7 +258,8 @@ export class Connection implements Listener {
     try {
       let message: WorkRequest | undefined;
       while (!link.closed && !link.error && (message = this.session.take())) {
-        this.#slowUpload.noteMessage();
+        const hold = this.#slowUpload.noteMessage(message);
+        if (hold) await hold;
         await link.channel.send(message);
         if (message.goodbye && link.channel instanceof PollChannel) this.#finish();
       }

@@ -252,12 +252,21 @@ export class Outbox {
     if (smallest?.state === "oversized") this.#queue(smallest);
   }
 
-  /** Gives up the attempt's report if it was set aside, which frees its slot. */
-  revoke(fence: string): void {
+  /**
+   * Gives up the attempt's result if it was set aside or is being uploaded, because the leader would reject it. That
+   * frees its slot, and the link.
+   */
+  revoke(fence: string, jobHasEnded: boolean): void {
     const entry = this.#entries.get(fence);
-    if (!entry || !this.#oversized.delete(entry)) return;
+    if (!entry) return;
+    const isUploading = entry.state === "uploading";
+    if (!isUploading && !this.#oversized.delete(entry)) return;
+    if (isUploading && !jobHasEnded) {
+      this.post(["warn", `a result was rejected because its lease had ended: job ${entry.job}, during the upload`]);
+    }
     this.#notify(entry, false, false);
     entry.report = { fence, task: entry.report.task, release: true, leaseLost: true }; // the task has run
+    entry.uploads = 0;
     if (entry.state !== "unsent") this.#queue(entry);
   }
 
@@ -347,21 +356,23 @@ export class Outbox {
   async #upload(entry: Entry): Promise<void> {
     entry.state = "uploading";
     entry.uploads++;
+    const { report } = entry;
+    const isWanted = (): boolean => entry.report === report; // see revoke
     let warnAt: number | undefined;
     const onRetry = ({ code, message }: FanfoldError): void => {
       warnAt ??= now() + uploadWarnAfter;
-      if (now() < warnAt) return;
+      if (now() < warnAt || !isWanted()) return;
       warnAt = now() + uploadWarnEvery;
       const warning = `still retrying the upload of the result of job ${entry.job}: ${code}: ${message}`;
       // Too many uploads at once make each other time out. Prefetched tasks upload outside the slots.
       this.post(["warn", `${warning}; on a slow link, lower the worker's concurrency, and set prefetch to 0`]);
     };
     try {
-      entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry);
-      this.#queue(entry);
+      report.result = await upload(this.nodes, entry.large!, true, () => Infinity, onRetry, isWanted);
+      if (isWanted()) this.#queue(entry);
     } catch (thrown) {
       const { code, message } = asFanfoldError(thrown);
-      this.#replace(entry, code, message);
+      if (isWanted()) this.#replace(entry, code, message);
     }
   }
 }

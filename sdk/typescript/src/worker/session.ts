@@ -238,10 +238,10 @@ export class Session {
   }
 
   #revoke(fence: string, cause: string, reason: string): void {
-    this.outbox.revoke(fence);
+    const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
+    this.outbox.revoke(fence, kind === "canceled");
     const lease = this.#byFence.get(fence);
     if (!lease) return;
-    const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
     if (kind === "lost") {
       lease.revoked = true;
       lease.lane.delete(lease);

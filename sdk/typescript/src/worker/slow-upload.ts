@@ -16,6 +16,10 @@ const checksPerTtl = 15;
 const beatsPerTtl = 8;
 /** How long a measured delay is assumed. It spans several of those heartbeats. */
 const delayLasts = 15_000;
+/** How long the connection of a heartbeat is assumed. A proxy closes an unused one after about a minute. */
+const connectionLasts = 30_000;
+/** How long a message waits for that connection, which a proxy may have given to a frozen node. */
+const maxHold = 1000;
 
 export class SlowUpload {
   /** Of the link that was welcomed last. */
@@ -32,9 +36,10 @@ export class SlowUpload {
 
   /** Is called for each link that is welcomed. */
   follow(node: string, polls: boolean): void {
+    if (node !== this.#route.node) this.#lastBeat = -Infinity;
     this.#route = { node, polls };
     clearInterval(this.#checks);
-    this.#checks = setInterval(() => this.#check(), this.session.ttl / checksPerTtl).unref();
+    this.#checks = setInterval(() => void this.#check(), this.session.ttl / checksPerTtl).unref();
   }
 
   /** How long a small request has recently taken during an upload, or 0. */
@@ -56,9 +61,19 @@ export class SlowUpload {
     return WorkResponse.decode(await nodes.post(this.#route.node, "SendWork", request, timeout, false, abandoned));
   }
 
-  /** The first heartbeat starts with large reports, while a new connection is still quick. */
-  noteMessage(): void {
-    if (this.session.outbox.tookMuch && this.#isBeatDue) this.#check();
+  /**
+   * The first heartbeat starts with large reports. If it probably needs a new connection, the message must wait for
+   * the result: on a full link, a TLS handshake can outlast the lease.
+   */
+  noteMessage({ goodbye }: WorkRequest): Promise<void> | undefined {
+    if (!this.session.outbox.tookMuch || !this.#isBeatDue) return undefined;
+    const isCold = now() - this.#lastBeat > connectionLasts;
+    const beat = this.#check();
+    if (!beat || !isCold || goodbye) return undefined;
+    return new Promise((resolve) => {
+      setTimeout(resolve, Math.min(this.session.ttl / checksPerTtl, maxHold)).unref();
+      void beat.then(resolve);
+    });
   }
 
   get #isBeatDue(): boolean {
@@ -69,23 +84,25 @@ export class SlowUpload {
     return now() - Math.max(this.#largeSince, this.session.answeredAt);
   }
 
-  #check(): void {
+  /** Returns the heartbeat that it has started, if any. */
+  #check(): Promise<void> | undefined {
     const { outbox, ttl, leaseLeft, heardAt } = this.session;
     const { polls } = this.#route;
     outbox.forgetArrivedLogs();
     if (!outbox.isLarge) {
       this.#largeSince = Infinity;
-      return;
+      return undefined;
     }
     this.#largeSince = Math.min(this.#largeSince, now());
     // The assignments on a stream that has stalled may be out of date, so its lease must end.
     const isStalled = !polls && now() - heardAt > ttl;
-    if (isStalled || leaseLeft <= 0 || this.#waited > maxWait) return;
-    if (this.#isBeatDue) void this.#beat();
-    if (polls || this.#overtaking || this.#waited < ttl / checksPerTtl) return;
+    if (isStalled || leaseLeft <= 0 || this.#waited > maxWait) return undefined;
+    const beat = this.#isBeatDue ? this.#beat() : undefined;
+    if (polls || this.#overtaking || this.#waited < ttl / checksPerTtl) return beat;
     // Copies of a backlog of small reports would only make that longer.
     const small = outbox.hasLargeReport ? outbox.oldestSmall() : [];
     if (small.length > 0) void this.#overtake(small);
+    return beat;
   }
 
   async #beat(): Promise<void> {
