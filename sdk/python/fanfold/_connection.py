@@ -217,9 +217,9 @@ class Connection(threading.Thread):
 
     def _adopt(self, welcomed: Channel, node: str) -> None:
         self._channel = welcomed
-        self._patient.node = node
-        self._slow_upload.polls = isinstance(welcomed, Polling)
-        if not self._slow_upload.polls:
+        polls = isinstance(welcomed, Polling)
+        self._slow_upload.follow(node, polls)
+        if not polls:
             self._background.end()  # the stream repeats all of it
 
     def _send(self, channel: Channel) -> None:

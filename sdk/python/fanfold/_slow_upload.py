@@ -22,6 +22,7 @@ from ._wire import Lost, Refused
 
 _MAX_WAIT = 300.0  # because nothing proves that the upload advances
 _MAX_IDLE = 30.0  # a proxy closes an unused connection after about a minute
+_MAX_HOLD = 1.0  # for a message, since a proxy may give its heartbeat to a frozen node
 _MAX_HELD_UP_LOGS = 2 << 20
 _CHECKS_PER_TTL = 15
 # The heartbeats do not wait for each other: a full link loses packets, and TCP then takes longer
@@ -33,14 +34,22 @@ class SlowUpload:
     """The session's lock guards it."""
 
     def __init__(self, session: Session, requests: PatientRequests) -> None:
-        self.polls = False  # the latest channel that was welcomed
+        self._polls = False  # the latest channel that was welcomed
         self._session, self._requests = session, requests
         self._large_since = math.inf  # of the first check that found large reports
         self._last_beat = -math.inf
+        self._ended_beat = -math.inf  # when a heartbeat was last answered, or has failed
         self._overtaking = False  # a request with small reports is unanswered
         # Each waits in the stream for as long as the report in front of it is unanswered.
         self._logs: list[tuple[Message, Entry | None]] = []
         self._log_bytes = 0
+
+    def follow(self, node: str, polls: bool) -> None:
+        """Is called for each channel that is welcomed."""
+        if node != self._requests.node:
+            self._last_beat = -math.inf
+        self._requests.node = node
+        self._polls = polls
 
     def watch(self, ended: threading.Event) -> None:
         session = self._session
@@ -50,14 +59,19 @@ class SlowUpload:
         self._requests.close_idle()
 
     def note_message(self, message: Message, now: float) -> None:
-        """Is called for each message before it is sent."""
+        """Is called for each message before it is sent. It may release the lock for a moment."""
         outbox = self._session.outbox
-        if not self.polls and outbox.is_unanswered(outbox.last_large):
+        if not self._polls and outbox.is_unanswered(outbox.last_large):
             for log in message.get("logs", ()):
                 self._keep(log)
-        # The first heartbeat starts with large reports, while a new connection is still quick.
-        if "reports" in message and outbox.took_much and self._is_beat_due(now):
-            self._check(now)
+        if "reports" not in message or not outbox.took_much or not self._is_beat_due(now):
+            return
+        is_cold = now - self._last_beat > _MAX_IDLE
+        self._check(now)  # the first heartbeat starts with large reports
+        # It must connect before them: on a full link, a TLS handshake can outlast the lease.
+        if is_cold and self._last_beat == now and not message.get("goodbye"):
+            hold = min(self._session.ttl / _CHECKS_PER_TTL, _MAX_HOLD)
+            self._session.lock.wait_for(lambda: self._ended_beat >= now, hold)
 
     def _keep(self, log: Message) -> None:
         outbox = self._session.outbox
@@ -82,14 +96,14 @@ class SlowUpload:
         self._large_since = min(self._large_since, now)
         waited = self._waited(now)
         # The assignments on a stream that has stalled may be out of date, so its lease must end.
-        is_stalled = not self.polls and now - session.heard_at > session.ttl
+        is_stalled = not self._polls and now - session.heard_at > session.ttl
         if is_stalled or now >= session.lease_until or waited > _MAX_WAIT:
             return
         if self._is_beat_due(now):
             self._last_beat = now
             request = session.request({"heartbeat": True}) | {"held": session.held()}
             start(functools.partial(self._beat, request))
-        if self.polls or self._overtaking or waited < session.ttl / _CHECKS_PER_TTL:
+        if self._polls or self._overtaking or waited < session.ttl / _CHECKS_PER_TTL:
             return
         # Copies of a backlog of small reports would only make that longer.
         if session.outbox.has_large_report() and (entries := session.outbox.oldest_small()):
@@ -117,6 +131,9 @@ class SlowUpload:
                 session.polled([], sent)
                 if self._waited(now) > session.ttl / 2 and session.outbox.is_large():
                     session.outbox.warn_of_slow_upload()
+        with session.lock:
+            self._ended_beat = time.monotonic()
+            session.lock.notify_all()
 
     def _overtake(self, entries: list[Entry], request: Message) -> None:
         """After a failure, the next check sends the reports again."""

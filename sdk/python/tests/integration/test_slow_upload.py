@@ -98,6 +98,34 @@ def test_the_lease_is_kept_for_five_minutes_after_the_streams_last_answer(
     assert beats == expected
 
 
+@pytest.mark.parametrize("is_answered", [True, False])
+def test_a_large_report_waits_for_the_first_heartbeat_to_a_node(is_answered, monkeypatch):
+    session, message = session_with(200_000)
+    waits, over = [], threading.Event()
+
+    def send(request, timeout):
+        if not is_answered:
+            over.wait()
+        raise Lost(EOFError(), False)
+
+    def wait_for(has_ended, timeout):
+        waits.append((now, timeout, real_wait_for(has_ended, 60 if is_answered else 0)))
+
+    real_wait_for = session.lock.wait_for
+    monkeypatch.setattr(session.lock, "wait_for", wait_for)
+    requests = SimpleNamespace(node="", send=send)
+    upload = _slow_upload.SlowUpload(session, requests)
+    session.ttl = 45
+    for now, node in [(0, "a"), (10, "a"), (20, "b"), (60, "b")]:
+        monkeypatch.setattr(_slow_upload, "time", SimpleNamespace(monotonic=lambda now=now: now))
+        with session.lock:
+            session.heard_at = now
+            upload.follow(node, False)
+            upload.note_message(message, now)
+    over.set()
+    assert waits == [(began, 1, is_answered) for began in (0, 20, 60)]
+
+
 @pytest.mark.parametrize("first", ["lost", "fails"])
 def test_a_background_upload_outlasts_its_patient_request(first, eventually, monkeypatch):
     monkeypatch.setattr("fanfold._background_upload._QUICK", 0.05)
