@@ -43,6 +43,8 @@ type workLink struct {
 	doubted atomic.Bool   // the stream may be dead; its next message clears this
 	quiet   atomic.Bool   // nothing has arrived since a heartbeat was last due
 
+	firstBeat <-chan struct{} // see watchUpload; belongs to the goroutine that sends
+
 	ended chan struct{} // closed when the link, once welcomed, has stopped sending
 	err   error         // why; set before that
 }

@@ -22,6 +22,12 @@ const (
 	// sideBeatsPerTTL is the pace of those heartbeats. They do not wait for each other: a full link
 	// loses packets, and TCP then takes longer than the lease to repeat one.
 	sideBeatsPerTTL = 8
+	// connectionLasts is how long the connection of such a heartbeat is assumed. A proxy closes an
+	// unused one after about a minute.
+	connectionLasts = 30 * time.Second
+	// maxHold is how long a message waits for that connection, which a proxy may have given to a
+	// frozen node.
+	maxHold = time.Second
 )
 
 // slowUpload is the state of those requests. Guarded by session.mu.
@@ -30,7 +36,9 @@ type slowUpload struct {
 	heard    bool      // the link has delivered a message since the last check
 	heardAt  time.Time // of the last check that found heard set
 	since    time.Time // of the first check that found large reports after the link's last answer, or zero
-	lastBeat time.Time
+	lastBeat time.Time // to the current node
+	// beatEnded is closed when that heartbeat has been answered, or has failed.
+	beatEnded chan struct{}
 }
 
 // note is called for each message of the link. It reads no clock, because it is on every task's path.
@@ -42,15 +50,35 @@ func (u *slowUpload) note(m *apiv1.WorkResponse) {
 }
 
 // watchUpload is called when a message has taken reports or journal writes of that size. The first
-// heartbeat starts with a large one, because a new connection will soon take seconds.
+// heartbeat starts with a large one. If that heartbeat probably needs a new connection, the message
+// must wait for it: on a full link, a TLS handshake can outlast the lease.
 // Precondition: mu is held.
 func (s *session) watchUpload(size int) {
 	if size == 0 || s.link == nil {
 		return
 	}
 	s.scheduleCheck()
-	if size >= largeReport && s.isSideBeatDue() {
-		s.checkUpload()
+	if size < largeReport || !s.isSideBeatDue() {
+		return
+	}
+	previous := s.slow.lastBeat
+	s.checkUpload()
+	if s.slow.lastBeat.Sub(previous) > connectionLasts {
+		s.link.firstBeat = s.slow.beatEnded
+	}
+}
+
+// awaitFirstBeat delays a message for which watchUpload has asked that.
+func (s *session) awaitFirstBeat(l *workLink, m *apiv1.WorkRequest) {
+	ended := l.firstBeat
+	l.firstBeat = nil
+	if ended == nil || m.Goodbye {
+		return
+	}
+	select {
+	case <-ended:
+	case <-l.ctx.Done():
+	case <-time.After(min(s.ttl/checksPerTTL, maxHold)):
 	}
 }
 
@@ -95,7 +123,8 @@ func (s *session) checkUpload() {
 	}
 	if s.isSideBeatDue() {
 		u.lastBeat = now
-		go s.beatBeside(s.ttl)
+		u.beatEnded = make(chan struct{})
+		go s.beatBeside(s.ttl, u.beatEnded)
 	}
 	if waited >= s.ttl/checksPerTTL && !s.link.polling {
 		s.sendCopies(parts)
@@ -122,7 +151,8 @@ func (s *session) sendBeside(
 }
 
 // beatBeside sends one heartbeat. It ends no stall, because it says nothing about the link's messages.
-func (s *session) beatBeside(limit time.Duration) {
+func (s *session) beatBeside(limit time.Duration, ended chan<- struct{}) {
+	defer close(ended)
 	sent := time.Now()
 	res, err := s.sendBeside(s.life, limit, &apiv1.WorkRequest{Heartbeat: true})
 	if err != nil {

@@ -78,3 +78,45 @@ func TestWorker_KeepsItsLeaseBesideAnUploadForALimitedTime(t *testing.T) {
 		})
 	}
 }
+
+// A heartbeat that connects behind a large result would need several round trips of a full link.
+func TestWorker_ConnectsItsSeparateHeartbeatBeforeALargeResult(t *testing.T) {
+	for name, test := range map[string]struct {
+		size        int
+		needs, want time.Duration // for a heartbeat, and as the delay of a result without a connection
+	}{
+		"a large result": {size: 100_000, needs: 300 * time.Millisecond, want: 300 * time.Millisecond},
+		"a frozen node":  {size: 100_000, needs: 10 * time.Second, want: time.Second},
+		"a small result": {size: 100, needs: 300 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				text := sdk.NewTask("text", func(context.Context, int) (string, error) {
+					return strings.Repeat("x", test.size), nil
+				})
+				l, stop, done := startWorker(t, sdk.WorkerConfig{}, text)
+				l.node.call = func(string, any) (any, error) {
+					time.Sleep(test.needs)
+					return &apiv1.WorkResponse{Heartbeat: true}, nil
+				}
+				s := l.next(t, false)
+				// Only the second result follows a recent heartbeat.
+				for i, want := range []time.Duration{test.want, 0, test.want} {
+					began := time.Now()
+					s.assign("text", "1", 0, uint64(i+1))
+					s.ack("", s.reports(1)...)
+					if took := time.Since(began); took != want {
+						t.Errorf("result %d waited %v, want %v", i, took, want)
+					}
+					for pause := []time.Duration{3 * time.Second, time.Minute, 0}[i]; time.Since(began) < pause; {
+						s.answer(<-s.in)
+					}
+				}
+				stop()
+				s.leave()
+				<-done
+				time.Sleep(test.needs) // the node's last response
+			})
+		})
+	}
+}

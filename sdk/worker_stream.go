@@ -97,6 +97,9 @@ func (s *session) held() (all []*apiv1.Fence) {
 func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.link != nil && s.link.base != l.base {
+		s.slow.lastBeat = time.Time{}
+	}
 	s.link, s.stalledUntil = l, time.Time{}
 	if !l.polling {
 		s.endBackgroundUpload() // the stream repeats all of it
@@ -158,6 +161,7 @@ func (s *session) sendAll(l *workLink, ended <-chan error) error {
 	beat := false
 	for {
 		for m := s.take(beat); m != nil; m = s.take(false) {
+			s.awaitFirstBeat(l, m)
 			if err := l.stream.Send(m); errors.Is(err, io.EOF) || (err != nil && l.ctx.Err() != nil) {
 				return <-ended // Receive returns the reason
 			} else if err != nil {
