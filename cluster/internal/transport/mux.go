@@ -65,11 +65,14 @@ func temporary(err error) bool {
 
 // route peeks at the first byte: a TLS handshake starts with 22, and HTTP with a letter.
 func (m *Mux) route(conn net.Conn) {
-	ctx, cancel := context.WithTimeout(m.ctx, HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, clientHandshakeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
+	silent := time.AfterFunc(HandshakeTimeout, cancel)
 	first := make([]byte, 1)
-	if _, err := io.ReadFull(conn, first); err != nil {
+	_, err := io.ReadFull(conn, first)
+	silent.Stop()
+	if err != nil {
 		_ = conn.Close()
 		return
 	}
