@@ -124,7 +124,7 @@ func (s *session) checkUpload() {
 	if s.isSideBeatDue() {
 		u.lastBeat = now
 		u.beatEnded = make(chan struct{})
-		go s.beatBeside(s.ttl, u.beatEnded)
+		go s.beatBeside(2*s.ttl, u.beatEnded) // it may first wait a TTL for a connection
 	}
 	if waited >= s.ttl/checksPerTTL && !s.link.polling {
 		s.sendCopies(parts)
@@ -153,18 +153,19 @@ func (s *session) sendBeside(
 // beatBeside sends one heartbeat. It ends no stall, because it says nothing about the link's messages.
 func (s *session) beatBeside(limit time.Duration, ended chan<- struct{}) {
 	defer close(ended)
-	sent := time.Now()
-	res, err := s.sendBeside(s.life, limit, &apiv1.WorkRequest{Heartbeat: true})
+	began := time.Now()
+	ctx, sent := conn.WithSendTime(s.life)
+	res, err := s.sendBeside(ctx, limit, &apiv1.WorkRequest{Heartbeat: true})
 	if err != nil {
 		return
 	}
 	client := s.worker.client
-	client.router.NoteDelay(time.Since(sent))
+	client.router.NoteDelay(time.Since(began))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The response overtakes the link's revocations, so it repeats them.
 	s.apply(&apiv1.WorkResponse{Revokes: res.Revokes})
-	s.extend(sent)
+	s.extend(sent())
 	if since := s.slow.since; !since.IsZero() && time.Since(since) > s.ttl/2 && client.transferWarnings.isDue() {
 		s.log.Warn("the upload of a large value is slow; other large results wait behind it, and their tasks' " +
 			"timeouts keep running: lower the worker's concurrency, or return less; if its lease runs out, lengthen it")

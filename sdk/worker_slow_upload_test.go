@@ -28,10 +28,14 @@ func TestWorker_KeepsItsLeaseBesideAnUploadForALimitedTime(t *testing.T) {
 	for name, test := range map[string]struct {
 		size     int
 		revokes  bool
+		queueing time.Duration // a round trip, from the second heartbeat on; a new connection needs three
 		min, max time.Duration // when the task that must not overlap stops
 		warns    bool
 	}{
 		"a large result": {size: 100_000, min: 5 * time.Minute, max: 6 * time.Minute, warns: true},
+		"a full link": {
+			size: 100_000, queueing: 5500 * time.Millisecond, min: 5 * time.Minute, max: 6 * time.Minute, warns: true,
+		},
 		"a small result": {size: 100, min: 14 * time.Second, max: 16 * time.Second},
 		"a revocation":   {size: 100_000, revokes: true, max: 5 * time.Second},
 	} {
@@ -47,7 +51,9 @@ func TestWorker_KeepsItsLeaseBesideAnUploadForALimitedTime(t *testing.T) {
 					return strings.Repeat("x", test.size), nil
 				})
 				l, stop, done := startWorker(t, sdk.WorkerConfig{}, exclusive, text)
+				defer time.Sleep(time.Minute) // the delayed dials and responses must end
 				l.node.call = func(_ string, msg any) (any, error) {
+					time.Sleep(time.Duration(l.dialDelay.Swap(int64(3*test.queueing))) / 3)
 					res := &apiv1.WorkResponse{Heartbeat: true}
 					for _, f := range msg.(*apiv1.SendWorkRequest).Held {
 						if test.revokes && f.Index == 1 {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +22,7 @@ import (
 // leaderScript is a scripted leader. It passes each of the worker's streams to the test.
 type leaderScript struct {
 	clientLogs logText
+	dialDelay  atomic.Int64 // a time.Duration
 	node       *scripted
 	streams    chan *leaderStream
 	logs       logs
@@ -65,8 +68,12 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 	}}
 	serve(t, n, "a:1", node)
 	cfg.Name, cfg.Logger = "w", l.logs.logger()
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		time.Sleep(time.Duration(l.dialDelay.Load()))
+		return n.Dialer("client")(ctx, network, address)
+	}
 	client, err := sdk.NewClient(sdk.ClientConfig{
-		Addresses: []string{"a:1"}, Dialer: n.Dialer("client"), Logger: l.clientLogs.logger(),
+		Addresses: []string{"a:1"}, Dialer: dial, Logger: l.clientLogs.logger(),
 	})
 	check(t, err)
 	t.Cleanup(func() { client.Close() })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/internal/timeout"
@@ -25,6 +26,19 @@ type patientKey struct{}
 // Patiently returns a context for a request that only this limit ends.
 func Patiently(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	return timeout.Context(context.WithValue(ctx, patientKey{}, limit), limit)
+}
+
+// WithSendTime returns a context for one request, and a function that returns a time before any of
+// the request was sent. On a full link, a request can wait many seconds for its connection.
+func WithSendTime(ctx context.Context) (context.Context, func() time.Time) {
+	began := time.Now()
+	var waited atomic.Int64
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+		// The response may belong to any try, so only the first counts.
+		waited.CompareAndSwap(0, max(int64(time.Since(began)), 1))
+	}}
+	sent := func() time.Time { return began.Add(time.Duration(waited.Load())) }
+	return httptrace.WithClientTrace(ctx, trace), sent
 }
 
 // apart returns a context for a large request to base that may be slow. On the shared connection, a
