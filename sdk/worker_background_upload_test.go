@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -213,6 +214,58 @@ func TestBackgroundUpload_HoldsUpAGoodbyeUntilAStreamTakesOver(t *testing.T) {
 		m := s.take(false)
 		if !m.GetGoodbye() || len(m.Reports) != 1 {
 			t.Errorf("the stream begins with %.100v", m)
+		}
+	})
+}
+
+func TestBackgroundUpload_SkipsTheResultsOfRevokedAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &slowProxy{small: lostRequest}
+		proxy.large = func(int, uint64) (time.Duration, error) { return lostRequest, nil }
+		s := pollThrough(t, proxy).session
+		defer time.Sleep(time.Minute) // the timers of the requests must end
+		defer s.end()
+		s.welcome(&workLink{api: proxy, polling: true}, &apiv1.Welcome{Session: 1, TtlMs: 15_000}, time.Now())
+		revokes := new(apiv1.WorkResponse)
+		for i, cause := range []string{"JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"} {
+			f := fence{index: uint64(i + 1)}
+			s.postResult(f.index, 200_000)
+			revokes.Revokes = append(revokes.Revokes, &apiv1.Revoke{Fence: f.proto(), Cause: cause})
+		}
+		s.startBackgroundUpload(s.take(false))
+		s.receive(revokes)
+		var released, queued []uint64
+		for _, r := range s.take(true).Reports {
+			if r.GetRelease() && r.LeaseLost {
+				released = append(released, r.Fence.Index)
+			}
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, part := range s.background.queue {
+			queued = append(queued, part.fence().index)
+		}
+		if !slices.Equal(released, []uint64{2, 4}) || !slices.Equal(queued, []uint64{1, 3}) {
+			t.Errorf("released %v, and still queued %v", released, queued)
+		}
+	})
+}
+
+func TestPolling_StopsRepeatingTheResultOfARevokedAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &slowProxy{large: func(int, uint64) (time.Duration, error) { return lostRequest, nil }}
+		s := pollSlowly(t, proxy)
+		s.postResult(1, 200_000)
+		time.Sleep(time.Second)
+		s.postResult(2, 10)
+		s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: &apiv1.Fence{Index: 1}, Cause: "JOB_FAILED"}}})
+		time.Sleep(time.Minute)
+		proxy.wantPassed(t, 1, 3*time.Second)
+		proxy.wantPassed(t, 2, 3*time.Second)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if len(s.reports)+len(s.revokedReports) > 0 {
+			t.Errorf("%d reports are left, and %d revoked ones", len(s.reports), len(s.revokedReports))
 		}
 	})
 }

@@ -52,8 +52,9 @@ type session struct {
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
 	oversized      map[fence]oversized
-	resentSince    map[fence]time.Time // of the large reports that the last link began with
-	uploads        map[fence][]byte    // the large results among the reports
+	revokedReports map[fence]*apiv1.Report // see noteRevokedReport
+	resentSince    map[fence]time.Time     // of the large reports that the last link began with
+	uploads        map[fence][]byte        // the large results among the reports
 	progress       map[fence]*apiv1.Progress
 	journals       journalQueue
 	appends        appendCounts
@@ -109,6 +110,7 @@ func newSession(ctx context.Context, w *Worker) *session {
 		nonce:    newNonce(),
 		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
 		uploads: map[fence][]byte{}, oversized: map[fence]oversized{}, stats: make(map[string]*taskStats, len(w.tasks)),
+		revokedReports: map[fence]*apiv1.Report{},
 	}
 	s.life, s.end = context.WithCancel(s.base)
 	for name := range w.tasks {
@@ -219,7 +221,11 @@ func (s *session) apply(m *apiv1.WorkResponse) {
 			s.drainOne(fenceOf(r.Fence))
 			continue
 		}
-		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
+		cause := revokeCause(r.Cause, r.Reason)
+		s.revoke(fenceOf(r.Fence), cause)
+		if !errors.Is(cause, ErrLeaseLost) { // that can also mean that the report has just been accepted
+			s.noteRevokedReport(fenceOf(r.Fence))
+		}
 	}
 	if m.Heartbeat && !s.beatSent.IsZero() {
 		s.confirm(s.beatSent)
@@ -260,6 +266,7 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 		return
 	}
 	delete(s.uploads, f)
+	delete(s.revokedReports, f)
 	delete(s.reports, f)
 	delete(s.finalLogs, f)
 	if failure := r.GetFailure(); failure != nil {

@@ -424,7 +424,13 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Lock()
 	q := s.request(m)
 	s.mu.Unlock()
+	tries, startOver := context.WithCancel(p.ctx)
+	defer startOver()
 	send := func(ctx context.Context) error {
+		if s.replaceRevokedReports(m) {
+			startOver() // a quick answer to the smaller message would pass for a fast link
+			return context.Canceled
+		}
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
 		if err == nil {
 			s.receive(res.Msg)
@@ -432,7 +438,10 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		return err
 	}
 	began := time.Now()
-	err := client.router.SendWork(p.ctx, p.base, size, send)
+	err := client.router.SendWork(tries, p.base, size, send)
+	if tries.Err() != nil && p.ctx.Err() == nil {
+		return p.Send(m)
+	}
 	if errors.Is(err, wire.ErrSilent) && hasLargePart(m) {
 		s.startBackgroundUpload(m)
 		return p.Send(m)

@@ -54,6 +54,15 @@ class Entry:
             64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
         )
         self.size += size_of_log(log) if log else 0
+        self.is_revoked = False
+
+    def give_up(self) -> dict[str, Any]:
+        """Turns the report into a release, and returns that."""
+        place = {"fence": self.report["fence"], "task": self.report["task"]}
+        self.report = place | RELEASE | {"lease_lost": True}  # the task has run
+        self.size = 64 + (size_of_log(self.log) if self.log else 0)
+        self.is_revoked = False
+        return self.report
 
 
 class Outbox:
@@ -96,9 +105,32 @@ class Outbox:
         entry = self.unanswered.get(fence)
         if entry is None or entry not in self._oversized:
             return False
-        place = {"fence": entry.report["fence"], "task": entry.report["task"]}
-        self.post(fence, place | RELEASE | {"lease_lost": True})  # the task has run
+        self.post(fence, entry.give_up())
         return True
+
+    def note_revoked(self, fence: Fence) -> None:
+        """The leader will reject that attempt's report, behind which results could time out."""
+        entry = self.unanswered.get(fence)
+        if entry is None or "result" not in entry.report:
+            return
+        entry.is_revoked = True
+        if entry in self.uploading[1:]:  # the first is under way
+            self.uploading.remove(entry)
+            entry.give_up()
+            self.unsent.append(entry)
+
+    def revoked_among(self, reports: list[dict[str, Any]]) -> list[Entry]:
+        """The large reports of such attempts, except those that a background upload has taken."""
+        large = self.large_among(reports)
+        return [entry for entry in large if entry.is_revoked and entry not in self.uploading]
+
+    def without_revoked(self, message: dict[str, Any]) -> dict[str, Any]:
+        """Returns a polling worker's message with releases in place of those reports."""
+        revoked = self.revoked_among(message.get("reports", []))
+        if not revoked:
+            return message
+        releases = {id(entry.report): entry.give_up() for entry in revoked}
+        return {**message, "reports": [releases.get(id(r), r) for r in message["reports"]]}
 
     def set_aside(self, report: dict[str, Any]) -> None:
         """Keeps a report that a proxy rejects as too large, because the limit may be raised.

@@ -61,7 +61,7 @@ class Polling:
             self._hello = message["hello"]
             return
         session = self._session
-        message = self._background.take(message, timed_out=False)
+        message = self._background.take(self._without_revoked(message), timed_out=False)
         request = session.request(message)
         logs, reports = message.get("logs", []), message.get("reports", [])
         size = len(json.dumps(request))
@@ -76,7 +76,7 @@ class Polling:
         except Lost as e:
             if not is_large or not isinstance(e.__cause__, socket.timeout):
                 raise
-            self.send(self._background.take(message, timed_out=True))
+            self.send(self._background.take(self._without_revoked(message), timed_out=True))
             return
         except Refused as e:
             has_lines = any(log["lines"] for log in logs)
@@ -89,6 +89,16 @@ class Polling:
             return
         with session.lock:
             session.receive(response)
+
+    def _without_revoked(self, message: Message) -> Message:
+        with self._session.lock:
+            return self._session.outbox.without_revoked(message)
+
+    def _is_futile(self, large: Message) -> bool:
+        """Whether a SendWork request with large reports should get no more short tries."""
+        with self._session.lock:
+            revoked = self._session.outbox.revoked_among(large["work"]["reports"])
+        return bool(revoked) or self._patient.is_link_full()
 
     def _send_work(self, request: Message, is_large: bool) -> Message:
         """Repeats a request once if a backend is down.
@@ -143,7 +153,7 @@ class Polling:
             try:
                 return self._try(method, request, waits, attempt)
             except Lost as e:
-                is_futile = is_large and self._patient.is_link_full()
+                is_futile = is_large and self._is_futile(request)
                 if is_futile or not isinstance(e.__cause__, socket.timeout):
                     raise
         return self._try(method, request, waits, _TRIES)

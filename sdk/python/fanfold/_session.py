@@ -9,6 +9,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from ._attempt import fence_of
 from ._dispatcher import Dispatcher
 from ._outbox import Entry
 from ._outcome import for_release_0_3
@@ -143,12 +144,14 @@ class Session:
         unsent = len(work.outbox.unsent)
         for ack in m.get("acks", ()):
             work.outbox.acknowledge(ack)
-        if len(work.outbox.unsent) > unsent:
-            self.lock.notify_all()
         for r in m.get("revokes", ()):
             cause = _CAUSES.get(r.get("cause", ""), "lost")
             let_finish = cause == "canceled" and r.get("reason") == REVOKED
             work.revoke(r["fence"], cause, let_finish)
+            if cause != "lost":  # that can also mean that the report has just been accepted
+                work.outbox.note_revoked(fence_of(r["fence"]))
+        if len(work.outbox.unsent) > unsent:
+            self.lock.notify_all()
         if m.get("heartbeat") and self._beat_sent is not None:
             work.lease_until = max(work.lease_until, self._beat_sent + self.ttl)
             self._beat_sent = None

@@ -122,6 +122,25 @@ test("a polling worker's large reports leave a message that times out", async (t
   assert.equal(session.take().goodbye, true);
 });
 
+test("a polling worker stops repeating the result of a revoked attempt", async (t) => {
+  const { session, pass, message, background } = sessionWith(t, [100_000]);
+  const sizes = sendInVain(session, background, message);
+  session.apply({ ...empty, revokes: [{ fence: "0", cause: "JOB_FAILED" }] });
+  await pass(14);
+  assert.deepEqual(sizes.map((size) => size > 1000), [true, false]);
+  assert.equal(session.outbox.background.size, 0);
+});
+
+test("a background upload skips the results of revoked attempts", (t) => {
+  const { session, message, background } = sessionWith(t, [100_000, 100_000, 100_000, 100_000]);
+  background.take(message, true);
+  const causes = ["JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"];
+  session.apply({ ...empty, revokes: causes.map((cause, i) => ({ fence: `${i}`, cause })) });
+  const release = (fence) => ({ fence, task: undefined, release: true, leaseLost: true });
+  assert.deepEqual(session.take().reports, ["1", "3"].map(release));
+  assert.deepEqual([...session.outbox.background].map(({ report }) => report.fence), ["0", "2"]);
+});
+
 const fail = () => assert.fail("bad gateway");
 for (const [name, needs, passed, requeued] of [
   ["a frozen node", (n) => (n === 1 ? lost : 0), { 0: 1, 1: 1 }, 0],

@@ -14,6 +14,8 @@ from fanfold import Client, Unique, Worker, _slow_upload, _stream, current, task
 from fanfold._attempt import fence_of
 from fanfold._background_upload import BackgroundUpload
 from fanfold._outbox import Outbox
+from fanfold._patient import PatientRequests
+from fanfold._polling import Polling
 from fanfold._session import Session
 from fanfold._wire import Lost
 from fanfold.testing import running_worker
@@ -124,6 +126,39 @@ def test_a_large_report_waits_for_the_first_heartbeat_to_a_node(is_answered, mon
             upload.note_message(message, now)
     over.set()
     assert waits == [(began, 1, is_answered) for began in (0, 20, 60)]
+
+
+def test_a_polling_worker_stops_repeating_the_result_of_a_revoked_attempt(monkeypatch):
+    session, message = session_with(100_000)
+    nodes = Client("127.0.0.1:1").nodes
+    requests = PatientRequests(nodes)
+    polling = Polling(nodes, "node", session, requests, BackgroundUpload(session, requests))
+    tries = []
+
+    def try_once(method, request, waits, attempt):
+        tries.append("result" in request["work"]["reports"][0])
+        if not tries[-1]:
+            return {}
+        session.outbox.note_revoked(fence_of({"index": "1"}))
+        raise Lost(TimeoutError(), True) from TimeoutError()
+
+    monkeypatch.setattr(polling, "_try", try_once)
+    polling.send(message)
+    assert tries == [True, False]
+    assert session.outbox.uploading == []
+
+
+def test_a_background_upload_skips_the_results_of_revoked_attempts(monkeypatch):
+    monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
+    session, message = session_with(*[100_000] * 4)
+    monkeypatch.setattr(session._work, "revoke", lambda *_: None, raising=False)
+    BackgroundUpload(session, None).take(message, True)
+    causes = enumerate(["JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"], 1)
+    with session.lock:
+        session.apply({"revokes": [{"fence": {"index": str(i)}, "cause": c} for i, c in causes]})
+    reports, _ = session.outbox.take()
+    assert [(r["fence"]["index"], r["lease_lost"]) for r in reports] == [("2", True), ("4", True)]
+    assert [entry.report["fence"]["index"] for entry in session.outbox.uploading] == ["1", "3"]
 
 
 @pytest.mark.parametrize("first", ["lost", "fails"])

@@ -4,7 +4,7 @@ import { now } from "../duration";
 import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, readBody } from "../wire/connect";
 import {
-  type Hello, PollWorkRequest, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
+  type Hello, PollWorkRequest, type Report, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
 } from "../wire/messages";
 import { abandon, type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
@@ -106,18 +106,18 @@ export class PollChannel implements Channel {
 
   async send(whole: WorkRequest): Promise<void> {
     const { session, background } = this;
-    const work = background.take(whole, false);
+    const work = background.take(session.outbox.withoutRevoked(whole), false);
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const { reports = [], logs = [] } = work;
     const divisible = reports.length + logs.length > 1;
     if (divisible && session.nodes.uplink.isTooSlowFor(request.length)) return this.#sendInParts(work);
     const isLarge = background.largeReports(work).length > 0;
-    const call = (): Promise<WorkResponse> => this.#sendWork(request, logs.length > 0, isLarge);
+    const call = (): Promise<WorkResponse> => this.#sendWork(request, work, isLarge);
     let response: WorkResponse;
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (isTooSlow(error)) return this.send(background.take(work, true));
+      if (isTooSlow(error)) return this.send(background.take(session.outbox.withoutRevoked(work), true));
       if (!isOverBodyLimit(error)) throw error;
       if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
@@ -133,28 +133,29 @@ export class PollChannel implements Channel {
    * Repeats a request once if a backend is down. After a new hello, a proxy that takes turns could send it
    * to the same backend every time.
    */
-  async #sendWork(request: Buffer, hasLogs: boolean, isLarge: boolean): Promise<WorkResponse> {
+  async #sendWork(request: Buffer, { reports = [], logs = [] }: WorkRequest, isLarge: boolean): Promise<WorkResponse> {
     const { uplink } = this.session.nodes;
     const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
       abandoned?.addEventListener("abort", this.onSilence);
-      return isLarge ? this.#sendLarge(request, silence) : this.#call("SendWork", request, silence);
+      return isLarge ? this.#sendLarge(request, reports, silence) : this.#call("SendWork", request, silence);
     };
     try {
       return await uplink.measure(request.length, usualSilence, send, maxSilence);
     } catch (error) {
       // The node may have got the request, and would store its logs twice.
-      if (hasLogs || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
+      if (logs.length > 0 || !backendDown.includes(asFanfoldError(error).proxyStatus ?? 0)) throw error;
     }
     return uplink.measure(request.length, usualSilence, send, maxSilence);
   }
 
-  async #sendLarge(request: Buffer, firstSilence: number): Promise<WorkResponse> {
+  async #sendLarge(request: Buffer, reports: readonly Report[], firstSilence: number): Promise<WorkResponse> {
+    const { nodes, outbox } = this.session;
     for (const silence of [firstSilence, ...largeRepeats]) {
       try {
         return await this.#call("SendWork", request, silence, true);
       } catch (error) {
-        const isFutile = this.background.beside.isLinkFull || this.session.nodes.uplink.isStalled;
-        if (!isTooSlow(error) || isFutile) throw error;
+        const isFutile = this.background.beside.isLinkFull || nodes.uplink.isStalled;
+        if (!isTooSlow(error) || isFutile || outbox.revokedAmong(reports).length > 0) throw error;
       }
     }
     throw new Error("no try was answered in time", { cause: tooSlow });

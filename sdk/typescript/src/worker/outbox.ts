@@ -1,6 +1,6 @@
 // What a session has to tell the leader: reports until they are acknowledged, log lines and progress.
 import { now } from "../duration";
-import type { FanfoldError } from "../errors";
+import type { FanfoldError, StopKind } from "../errors";
 import { exceeds, maxInline } from "../values";
 import { upload } from "../wire/blobs";
 import { asFanfoldError, isTransient } from "../wire/connect";
@@ -34,6 +34,8 @@ export interface Entry {
   /** The JSON of a large result. The cluster deletes an upload that is not claimed within an hour. */
   large?: string;
   uploads: number;
+  /** The leader has revoked the attempt, and will reject its result. */
+  revoked?: boolean;
   /** When a new link first began with a large report. */
   resentSince?: number;
   /** Set if the application wants to know of the acknowledgment. */
@@ -253,21 +255,45 @@ export class Outbox {
   }
 
   /**
-   * Gives up the attempt's result if it was set aside or is being uploaded, because the leader would reject it. That
-   * frees its slot, and the link.
+   * Gives up the attempt's result if it was set aside, goes in chunks, or waits for a background upload. The leader
+   * would reject it, and the results behind it could time out.
    */
-  revoke(fence: string, jobHasEnded: boolean): void {
+  revoke(fence: string, kind: StopKind): void {
     const entry = this.#entries.get(fence);
     if (!entry) return;
-    const isUploading = entry.state === "uploading";
-    if (!isUploading && !this.#oversized.delete(entry)) return;
-    if (isUploading && !jobHasEnded) {
+    // A lease is also lost when its report has just been accepted.
+    entry.revoked ||= kind !== "lost" && entry.report.result !== undefined;
+    const [underWay] = this.background;
+    const wasQueued = entry.revoked && entry !== underWay && this.background.delete(entry);
+    const isUploading = wasQueued || entry.state === "uploading";
+    const wasSetAside = this.#oversized.delete(entry);
+    if (!isUploading && !wasSetAside) return;
+    if (isUploading && kind !== "canceled") {
       this.post(["warn", `a result was rejected because its lease had ended: job ${entry.job}, during the upload`]);
     }
-    this.#notify(entry, false, false);
-    entry.report = { fence, task: entry.report.task, release: true, leaseLost: true }; // the task has run
-    entry.uploads = 0;
+    this.#giveUp(entry);
     if (entry.state !== "unsent") this.#queue(entry);
+  }
+
+  #giveUp(entry: Entry): void {
+    const { fence, task } = entry.report;
+    this.#notify(entry, false, false);
+    entry.report = { fence, task, release: true, leaseLost: true }; // the task has run
+    entry.uploads = 0;
+    entry.revoked = false;
+  }
+
+  /** The large reports of revoked attempts, except those that a background upload has taken. */
+  revokedAmong(reports: readonly Report[]): Entry[] {
+    return this.largeAmong(reports).filter((entry) => entry.revoked && !this.background.has(entry));
+  }
+
+  /** Returns a polling worker's message with releases in place of those reports. */
+  withoutRevoked(work: WorkRequest): WorkRequest {
+    const revoked = new Map(this.revokedAmong(work.reports ?? []).map((entry) => [entry.report, entry]));
+    if (revoked.size === 0) return work;
+    for (const entry of revoked.values()) this.#giveUp(entry);
+    return { ...work, reports: work.reports!.map((report) => revoked.get(report)?.report ?? report) };
   }
 
   /** Returns as much as fits into one message. Running attempts contribute only with `updates`. */

@@ -239,7 +239,7 @@ export class Session {
 
   #revoke(fence: string, cause: string, reason: string): void {
     const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
-    this.outbox.revoke(fence, kind === "canceled");
+    this.outbox.revoke(fence, kind);
     const lease = this.#byFence.get(fence);
     if (!lease) return;
     if (kind === "lost") {
