@@ -56,6 +56,10 @@ class BackgroundUpload:
             is_slow = bool(self._queue) and not 0 < self._last_took <= _QUICK
             large = self.large_reports(message)
             taken = [entry for entry in large if timed_out or is_slow or entry in self._queue]
+            own_logs = {id(log) for log in message.get("logs", [])}
+            for entry in taken:
+                if id(entry.log) not in own_logs:
+                    entry.log = None  # it went ahead, in another part of the message
             self._queue += [entry for entry in taken if entry not in self._queue]
             if self._queue and not self._current:
                 self._last_took = 0.0

@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { Nodes } from "../dist/wire/nodes.js";
 import { BackgroundUpload } from "../dist/worker/background-upload.js";
 import { PollChannel } from "../dist/worker/channel.js";
+import { messageOf } from "../dist/worker/outbox.js";
 import { Shared } from "../dist/worker/protocol.js";
 import { Session } from "../dist/worker/session.js";
 import { SlowUpload } from "../dist/worker/slow-upload.js";
@@ -129,6 +130,17 @@ test("a polling worker stops repeating the result of a revoked attempt", async (
   await pass(14);
   assert.deepEqual(sizes.map((size) => size > 1000), [true, false]);
   assert.equal(session.outbox.background.size, 0);
+});
+
+test("a background upload repeats no log that went ahead", (t) => {
+  const { session, background } = sessionWith(t, []);
+  for (const fence of ["A", "B"]) {
+    session.outbox.log({ fence }, 0, "the last line", 0);
+    session.outbox.report({ fence, job: "J" }, "1".repeat(100_000));
+  }
+  const { reports, logs } = session.take();
+  background.take({ reports, logs: logs.slice(1) }, true);
+  assert.deepEqual(messageOf([...session.outbox.background]).logs, logs.slice(1));
 });
 
 test("a background upload skips the results of revoked attempts", (t) => {

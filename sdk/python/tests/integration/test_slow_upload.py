@@ -148,6 +148,14 @@ def test_a_polling_worker_stops_repeating_the_result_of_a_revoked_attempt(monkey
     assert session.outbox.uploading == []
 
 
+def test_a_background_upload_repeats_no_log_that_went_ahead(monkeypatch):
+    monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
+    session, message = session_with(100_000, 100_000)
+    last_log = message["logs"][1:]
+    BackgroundUpload(session, None).take({**message, "logs": last_log}, True)
+    assert session.request_of(session.outbox.uploading)["work"]["logs"] == last_log
+
+
 def test_a_background_upload_skips_the_results_of_revoked_attempts(monkeypatch):
     monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
     session, message = session_with(*[100_000] * 4)

@@ -44,10 +44,14 @@ export class BackgroundUpload {
     if (!timedOut && queue.size === 0) return work;
     const takesNew = timedOut || this.#lastTook === 0 || this.#lastTook > quick;
     const taken = this.largeReports(work).filter((entry) => takesNew || queue.has(entry));
-    for (const entry of taken) queue.add(entry);
+    const { reports = [], logs = [] } = work;
+    for (const entry of taken) {
+      // The log went ahead if the message was sent in parts.
+      if (entry.log && !logs.includes(entry.log)) entry.log = undefined;
+      queue.add(entry);
+    }
     if (!this.#running) void this.#uploadAll();
     const gone = new Set<unknown>(taken.flatMap(({ report, log }) => [report, log]));
-    const { reports = [], logs = [] } = work;
     return { ...work, reports: reports.filter((one) => !gone.has(one)), logs: logs.filter((one) => !gone.has(one)) };
   }
 
