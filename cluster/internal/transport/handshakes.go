@@ -11,7 +11,8 @@ const (
 	// maxHandshakes limits the connections that have not finished their handshake. Beyond it the
 	// oldest is closed, so that stalled connections cannot lock clients out.
 	maxHandshakes = 1024
-	// HandshakeTimeout limits a TLS handshake between nodes, and the wait for a preamble or a first byte.
+	// HandshakeTimeout limits a TLS handshake between nodes, and the wait for a preamble or a
+	// first byte.
 	HandshakeTimeout = 5 * time.Second
 	// clientHandshakeTimeout applies to the API port. If a worker's upload fills a slow link, each
 	// round trip of its heartbeat's handshake takes seconds.
