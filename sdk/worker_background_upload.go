@@ -17,6 +17,9 @@ import (
 // lost, so short duplicates follow at growing intervals.
 
 const (
+	// A large part gets more tries only if a node seems frozen. On a slow link, they would waste
+	// most of a drain.
+	shortTries     = 3
 	patientTimeout = 2 * time.Minute // a node waits no longer for the body of a request
 	// An upload that takes longer shows a slow link. It is also the first interval.
 	quickRequest = time.Second
@@ -29,7 +32,8 @@ const (
 type backgroundUpload struct {
 	queue    []queuedPart  // the first is under way
 	lastTook time.Duration // of the request that delivered the previous part; 0 before the first
-	cancel   context.CancelFunc
+	// cancelFirst ends the requests for the first part.
+	cancelFirst context.CancelFunc
 }
 
 type queuedPart struct {
@@ -51,9 +55,8 @@ func (s *session) startBackgroundUpload(m *apiv1.WorkRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.background == nil {
-		ctx, cancel := context.WithCancel(s.life)
-		s.background = &backgroundUpload{cancel: cancel}
-		go s.uploadAll(ctx, s.background)
+		s.background = &backgroundUpload{cancelFirst: func() {}}
+		go s.uploadAll(s.background)
 	}
 	s.takeLargeParts(m, true)
 }
@@ -70,6 +73,7 @@ func (s *session) joinBackgroundUpload(m *apiv1.WorkRequest) {
 
 // Precondition: mu is held, and there is a background upload.
 func (s *session) takeLargeParts(m *apiv1.WorkRequest, takesNew bool) {
+	s.replaceRevokedReports(m)
 	b := s.background
 	take := func(p messagePart) bool {
 		isQueued := slices.ContainsFunc(b.queue, func(q queuedPart) bool { return q.messagePart == p })
@@ -97,23 +101,27 @@ func (s *session) endBackgroundUpload() {
 	if s.background == nil {
 		return
 	}
-	s.background.cancel()
+	s.background.cancelFirst()
 	s.background = nil
 	s.wakeUp() // a goodbye may be waiting
 }
 
 // uploadAll runs until the background upload has ended.
-func (s *session) uploadAll(ctx context.Context, b *backgroundUpload) {
+func (s *session) uploadAll(b *backgroundUpload) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.background == b && len(b.queue) > 0 {
 		p, began := b.queue[0], time.Now()
 		interval := min(max(b.lastTook, quickRequest), maxDuplicateInterval)
+		ctx, cancel := context.WithCancel(s.life)
+		b.cancelFirst = cancel
 		s.mu.Unlock()
 		answer, err := s.upload(ctx, p.message(), interval)
+		cancel() // the other requests are no longer needed
 		s.mu.Lock()
 		switch {
 		case s.background != b:
+		case len(b.queue) == 0 || b.queue[0] != p: // its attempt was revoked
 		case err == nil:
 			b.queue = b.queue[1:]
 			b.lastTook = max(answer.took, time.Nanosecond)
@@ -162,8 +170,6 @@ type uploadAnswer struct {
 
 // upload returns the first answer to the patient request or a duplicate, or the patient request's error.
 func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval time.Duration) (uploadAnswer, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	answered, failed := make(chan uploadAnswer), make(chan error, 1)
 	send := func(limit time.Duration) error {
 		sent := time.Now()

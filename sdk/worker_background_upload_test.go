@@ -145,7 +145,7 @@ func TestBackgroundUpload_DeliversWhatNeedsLongerThanAnyMessageHas(t *testing.T)
 }
 
 func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
-	const usual = 8 // tries of a message, which take 22 s if all are lost
+	const usual = shortTries // they take 6 s if all are lost
 	badGateway := errors.New("bad gateway")
 	losing := func(isLost func(n int, index uint64) bool) func(int, uint64) (time.Duration, error) {
 		return func(n int, index uint64) (time.Duration, error) {
@@ -159,17 +159,17 @@ func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
 	}{
 		"a frozen node gets three": {2, 6 * time.Second, losing(func(n int, _ uint64) bool { return n <= 3 })},
 		// The first upload passes after 7 s, which must not delay the duplicate of the second.
-		"requests of both uploads": {2, 30 * time.Second, losing(func(n int, _ uint64) bool {
+		"requests of both uploads": {2, 14 * time.Second, losing(func(n int, _ uint64) bool {
 			return n <= usual+3 || n == usual+5
 		})},
-		"one never passes": {2, 142 * time.Second, losing(func(_ int, index uint64) bool { return index == 1 })},
-		"a duplicate fails": {1, 42 * time.Second, func(n int, _ uint64) (time.Duration, error) {
+		"one never passes": {2, 126 * time.Second, losing(func(_ int, index uint64) bool { return index == 1 })},
+		"a duplicate fails": {1, 26 * time.Second, func(n int, _ uint64) (time.Duration, error) {
 			if n > usual+1 {
 				return 0, badGateway
 			}
 			return 20 * time.Second, nil
 		}},
-		"the patient request fails": {2, 22 * time.Second, func(n int, _ uint64) (time.Duration, error) {
+		"the patient request fails": {2, 6 * time.Second, func(n int, _ uint64) (time.Duration, error) {
 			if n == usual+1 {
 				return 0, badGateway
 			}
@@ -192,6 +192,47 @@ func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBackgroundUpload_BeginsLaterIfANodeSeemsFrozen(t *testing.T) {
+	for small, want := range map[time.Duration]int{0: 3, lostRequest: 8} {
+		synctest.Test(t, func(t *testing.T) {
+			proxy := &slowProxy{large: func(int, uint64) (time.Duration, error) { return lostRequest, nil }}
+			s := pollSlowly(t, proxy)
+			s.postResult(1, 200_000)
+			poll := func(ctx context.Context, _ time.Duration) error {
+				select {
+				case <-time.After(small):
+				case <-ctx.Done():
+				}
+				return ctx.Err()
+			}
+			go func() { _ = s.worker.client.router.Poll(s.life, "http://proxy.invalid:1", false, poll) }()
+			for s.check(func() bool { return s.background == nil }) {
+				time.Sleep(100 * time.Millisecond)
+			}
+			synctest.Wait()
+			proxy.mu.Lock()
+			defer proxy.mu.Unlock()
+			if got := proxy.tries - 1; got != want { // without the patient request
+				t.Errorf("%d tries while a poll takes %v, want %d", got, small, want)
+			}
+		})
+	}
+}
+
+func TestBackgroundUpload_EndsTheRequestsOfARevokedAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proxy := &slowProxy{large: func(int, uint64) (time.Duration, error) { return 20 * time.Second, nil }}
+		s := pollSlowly(t, proxy)
+		s.postResult(1, 200_000)
+		s.postResult(2, 200_000)
+		time.Sleep(10 * time.Second)
+		s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: &apiv1.Fence{Index: 1}, Cause: "JOB_FAILED"}}})
+		time.Sleep(time.Minute)
+		proxy.wantPassed(t, 1, 10*time.Second) // as a release
+		proxy.wantPassed(t, 2, 30*time.Second)
+	})
 }
 
 func TestBackgroundUpload_HoldsUpAGoodbyeUntilAStreamTakesOver(t *testing.T) {
@@ -245,7 +286,7 @@ func TestBackgroundUpload_SkipsTheResultsOfRevokedAttempts(t *testing.T) {
 		for _, part := range s.background.queue {
 			queued = append(queued, part.fence().index)
 		}
-		if !slices.Equal(released, []uint64{2, 4}) || !slices.Equal(queued, []uint64{1, 3}) {
+		if !slices.Equal(released, []uint64{1, 2, 4}) || !slices.Equal(queued, []uint64{3}) {
 			t.Errorf("released %v, and still queued %v", released, queued)
 		}
 	})

@@ -7,8 +7,8 @@ import (
 )
 
 // The leader rejects the report of a revoked attempt. On a slow link, the results behind a large one
-// could time out meanwhile. So a polling worker sends a release instead, unless a request with that
-// report is under way. A stream cannot take back what it has written.
+// could time out meanwhile. So a polling worker sends a release instead. A stream cannot take back
+// what it has written.
 
 // noteRevokedReport is called when the leader has revoked an attempt. Precondition: mu is held.
 func (s *session) noteRevokedReport(f fence) {
@@ -22,16 +22,20 @@ func (s *session) noteRevokedReport(f fence) {
 	if b == nil {
 		return
 	}
-	if i := slices.IndexFunc(b.queue, func(q queuedPart) bool { return q.report == r }); i > 0 {
-		b.queue = slices.Delete(b.queue, i, i+1)
-		s.post(f, lostLease(r.Fence, r.Task))
+	i := slices.IndexFunc(b.queue, func(q queuedPart) bool { return q.report == r })
+	if i < 0 {
+		return
 	}
+	if i == 0 {
+		b.cancelFirst()
+	}
+	b.queue = slices.Delete(b.queue, i, i+1)
+	s.post(f, lostLease(r.Fence, r.Task))
 }
 
 // replaceRevokedReports turns those of m into releases, and reports whether there were any.
+// Precondition: mu is held.
 func (s *session) replaceRevokedReports(m *apiv1.WorkRequest) (found bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for i, r := range m.Reports {
 		if f := fenceOf(r.Fence); s.revokedReports[f] == r {
 			m.Reports[i] = lostLease(r.Fence, r.Task)

@@ -426,18 +426,24 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Unlock()
 	tries, startOver := context.WithCancel(p.ctx)
 	defer startOver()
+	began, timeouts := time.Now(), 0
 	send := func(ctx context.Context) error {
-		if s.replaceRevokedReports(m) {
+		isFutile := timeouts >= shortTries && hasLargePart(m) && !client.router.SuspectsNode(began)
+		if isFutile {
+			s.startBackgroundUpload(m)
+		}
+		if isFutile || s.check(func() bool { return s.replaceRevokedReports(m) }) {
 			startOver() // a quick answer to the smaller message would pass for a fast link
 			return context.Canceled
 		}
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
 		if err == nil {
 			s.receive(res.Msg)
+		} else if ctx.Err() != nil {
+			timeouts++
 		}
 		return err
 	}
-	began := time.Now()
 	err := client.router.SendWork(tries, p.base, size, send)
 	if tries.Err() != nil && p.ctx.Err() == nil {
 		return p.Send(m)

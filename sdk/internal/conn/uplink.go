@@ -40,6 +40,7 @@ type uplink struct {
 	probeTook    time.Duration
 	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc
+	smallLost    time.Time // when a small request last timed out
 }
 
 // IsUplinkSlow reports whether large requests currently stall or need more time.
@@ -51,6 +52,14 @@ func (r *Router) IsUplinkSlow() bool {
 
 // IsTooSlowFor reports whether IsUplinkSlow concerns a message of that size.
 func (r *Router) IsTooSlowFor(size int) bool { return size >= largeRequest && r.IsUplinkSlow() }
+
+// SuspectsNode reports whether a small request has timed out since that time. A slow link lets those
+// pass, and a frozen node does not.
+func (r *Router) SuspectsNode(since time.Time) bool {
+	r.uplink.mu.Lock()
+	defer r.uplink.mu.Unlock()
+	return r.uplink.smallLost.After(since)
+}
 
 // begin returns the least timeout for a new try of about size bytes, and a context that ends if the
 // try must be abandoned sooner.
@@ -71,15 +80,18 @@ func (u *uplink) begin(size int) (time.Duration, context.Context) {
 
 // note records that a try of about size bytes has just ended.
 func (u *uplink) note(size int, began time.Time, timedOut bool) {
-	// A full link delays small requests too, but less.
-	if size < largeRequest && (!timedOut || time.Since(began) < slowTry) {
+	if size < largeRequest && !timedOut {
 		return
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case size < largeRequest: // so a node is to blame, and not the link
-		u.timeouts = 0
+	case size < largeRequest:
+		u.smallLost = time.Now()
+		// A full link delays small requests too, but less. So a node is to blame, and not the link.
+		if time.Since(began) >= slowTry {
+			u.timeouts = 0
+		}
 	case timedOut:
 		u.noteTimeout(size, began)
 	default:

@@ -46,13 +46,14 @@ class BackgroundUpload:
             return self._session.outbox.large_among(message.get("reports", []))
 
     def take(self, message: Message, timed_out: bool) -> Message:
-        """Returns a message without the reports that are now queued.
+        """Returns a message without the reports that are now queued, or were revoked.
 
         A new report joins only after a timeout, or while the link is slow.
         """
-        if not (timed_out or self._queue):
-            return message
         with self._session.lock:
+            message = self._session.outbox.without_revoked(message)
+            if not (timed_out or self._queue):
+                return message
             is_slow = bool(self._queue) and not 0 < self._last_took <= _QUICK
             large = self.large_reports(message)
             taken = [entry for entry in large if timed_out or is_slow or entry in self._queue]
@@ -81,6 +82,7 @@ class BackgroundUpload:
     def _start_next(self) -> None:
         self._current = Abandon() if self._queue else None
         if self._current:
+            self._queue[0].end_upload = self._current.set
             start(functools.partial(self._deliver, self._queue[0], self._current))
 
     def _deliver(self, entry: Entry, abandon: Abandon) -> None:
@@ -90,17 +92,21 @@ class BackgroundUpload:
         with session.lock:
             if self._current is not abandon:
                 return
-            del self._queue[0]
-            if answer is not None:
-                response, self._last_took = answer
-                session.receive(response)
-            elif time.monotonic() - began >= _PATIENT_TIMEOUT:  # the others may pass
-                self._queue.append(entry)
-            else:  # the channel knows what to do about an error
-                session.outbox.unsent += [entry, *self._queue]
-                self._queue.clear()
+            if entry in self._queue:  # otherwise its attempt was revoked
+                self._conclude(entry, answer, began)
             self._start_next()
             session.lock.notify_all()  # a goodbye may be waiting
+
+    def _conclude(self, entry: Entry, answer: tuple[Message, float] | None, began: float) -> None:
+        self._queue.remove(entry)
+        if answer is not None:
+            response, self._last_took = answer
+            self._session.receive(response)
+        elif time.monotonic() - began >= _PATIENT_TIMEOUT:  # the others may pass
+            self._queue.append(entry)
+        else:  # the channel knows what to do about an error
+            self._session.outbox.unsent += [entry, *self._queue]
+            self._queue.clear()
 
     def _upload(self, entry: Entry, abandon: Abandon) -> tuple[Message, float] | None:
         """Returns the first response, or None if the patient request fails before that.

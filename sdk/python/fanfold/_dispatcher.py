@@ -71,7 +71,7 @@ class Dispatcher:
         self._fill(self._lane(a), now)
 
     def revoke(self, fence: dict[str, Any], cause: str, let_finish: bool = False) -> None:
-        if self.outbox.revoke(fence_of(fence)):
+        if self.outbox.revoke(fence_of(fence), cause):
             self.lock.notify_all()
         a = self.attempts.get(fence_of(fence))
         if a and (a.started is None or not let_finish):

@@ -6,6 +6,7 @@ import base64
 import logging
 import math
 import time
+from collections.abc import Callable
 from typing import Any
 
 from ._attempt import Fence, fence_of
@@ -38,6 +39,12 @@ def size_of_log(log: dict[str, Any]) -> int:
     return sum(len(line["text"]) for line in log["lines"])
 
 
+def _size_of_report(report: dict[str, Any], log: dict[str, Any] | None) -> int:
+    error = report["failure"]["error"] if "failure" in report else {}
+    size = 64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
+    return size + (size_of_log(log) if log else 0)
+
+
 def _is_final(ack: dict[str, Any]) -> bool:
     return bool(ack.get("accepted")) or ack.get("code") in ("STALE", "CANCELED")
 
@@ -49,18 +56,15 @@ class Entry:
         self.report = report
         self.log = log  # travels in the same message, and is applied before the report
         self.first_welcome = math.inf  # when a new link first began with it
-        error = report["failure"]["error"] if "failure" in report else {}
-        self.size = (
-            64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
-        )
-        self.size += size_of_log(log) if log else 0
+        self.size = _size_of_report(report, log)
         self.is_revoked = False
+        self.end_upload: Callable[[], None] = lambda: None  # see BackgroundUpload
 
     def give_up(self) -> dict[str, Any]:
         """Turns the report into a release, and returns that."""
         place = {"fence": self.report["fence"], "task": self.report["task"]}
         self.report = place | RELEASE | {"lease_lost": True}  # the task has run
-        self.size = 64 + (size_of_log(self.log) if self.log else 0)
+        self.size = _size_of_report(self.report, self.log)
         self.is_revoked = False
         return self.report
 
@@ -100,29 +104,30 @@ class Outbox:
         if smallest and smallest not in self.unsent:
             self.unsent.append(smallest)
 
-    def revoke(self, fence: Fence) -> bool:
-        """Gives up the attempt's report if it was set aside, which frees its slot."""
+    def revoke(self, fence: Fence, cause: str) -> bool:
+        """Gives up the attempt's report if it was set aside, or is in the background upload.
+
+        The leader would reject it, and the results behind it could time out.
+        """
         entry = self.unanswered.get(fence)
-        if entry is None or entry not in self._oversized:
+        if entry is None:
             return False
-        self.post(fence, entry.give_up())
+        if entry in self._oversized:
+            self.post(fence, entry.give_up())
+            return True
+        # A lease is also lost when its report has just been accepted.
+        entry.is_revoked |= cause != "lost" and "result" in entry.report
+        if not entry.is_revoked or entry not in self.uploading:
+            return False
+        self.uploading.remove(entry)
+        entry.end_upload()
+        entry.give_up()
+        self.unsent.append(entry)
         return True
 
-    def note_revoked(self, fence: Fence) -> None:
-        """The leader will reject that attempt's report, behind which results could time out."""
-        entry = self.unanswered.get(fence)
-        if entry is None or "result" not in entry.report:
-            return
-        entry.is_revoked = True
-        if entry in self.uploading[1:]:  # the first is under way
-            self.uploading.remove(entry)
-            entry.give_up()
-            self.unsent.append(entry)
-
     def revoked_among(self, reports: list[dict[str, Any]]) -> list[Entry]:
-        """The large reports of such attempts, except those that a background upload has taken."""
-        large = self.large_among(reports)
-        return [entry for entry in large if entry.is_revoked and entry not in self.uploading]
+        """The large reports of revoked attempts."""
+        return [entry for entry in self.large_among(reports) if entry.is_revoked]
 
     def without_revoked(self, message: dict[str, Any]) -> dict[str, Any]:
         """Returns a polling worker's message with releases in place of those reports."""

@@ -17,6 +17,9 @@ from ._wire import TRY_TIMEOUT, Lost, Nodes, Refused
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
+# A large report gets more tries only if a node seems frozen. On a slow link, they would waste most
+# of a drain.
+_LARGE_TRIES = 3
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
 # All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after
 # its timeout.
@@ -61,7 +64,7 @@ class Polling:
             self._hello = message["hello"]
             return
         session = self._session
-        message = self._background.take(self._without_revoked(message), timed_out=False)
+        message = self._background.take(message, timed_out=False)
         request = session.request(message)
         logs, reports = message.get("logs", []), message.get("reports", [])
         size = len(json.dumps(request))
@@ -76,7 +79,7 @@ class Polling:
         except Lost as e:
             if not is_large or not isinstance(e.__cause__, socket.timeout):
                 raise
-            self.send(self._background.take(self._without_revoked(message), timed_out=True))
+            self.send(self._background.take(message, timed_out=True))
             return
         except Refused as e:
             has_lines = any(log["lines"] for log in logs)
@@ -90,12 +93,10 @@ class Polling:
         with session.lock:
             session.receive(response)
 
-    def _without_revoked(self, message: Message) -> Message:
-        with self._session.lock:
-            return self._session.outbox.without_revoked(message)
-
-    def _is_futile(self, large: Message) -> bool:
+    def _is_futile(self, large: Message, timeouts: int, began: float) -> bool:
         """Whether a SendWork request with large reports should get no more short tries."""
+        if timeouts >= _LARGE_TRIES and not self._nodes.uplink.suspects_node(since=began):
+            return True
         with self._session.lock:
             revoked = self._session.outbox.revoked_among(large["work"]["reports"])
         return bool(revoked) or self._patient.is_link_full()
@@ -149,11 +150,12 @@ class Polling:
 
     def _call(self, method: str, request: Message, waits: bool, is_large: bool = False) -> Message:
         """Repeats a request that times out: the proxy may send the next one to another node."""
+        began = time.monotonic()
         for attempt in range(1, _TRIES):
             try:
                 return self._try(method, request, waits, attempt)
             except Lost as e:
-                is_futile = is_large and self._is_futile(request)
+                is_futile = is_large and self._is_futile(request, attempt, began)
                 if is_futile or not isinstance(e.__cause__, socket.timeout):
                     raise
         return self._try(method, request, waits, _TRIES)

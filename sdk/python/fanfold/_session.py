@@ -148,8 +148,6 @@ class Session:
             cause = _CAUSES.get(r.get("cause", ""), "lost")
             let_finish = cause == "canceled" and r.get("reason") == REVOKED
             work.revoke(r["fence"], cause, let_finish)
-            if cause != "lost":  # that can also mean that the report has just been accepted
-                work.outbox.note_revoked(fence_of(r["fence"]))
         if len(work.outbox.unsent) > unsent:
             self.lock.notify_all()
         if m.get("heartbeat") and self._beat_sent is not None:

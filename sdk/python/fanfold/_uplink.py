@@ -102,6 +102,7 @@ class Uplink:
         self._slow_until = -math.inf
         self._stall_probes_due = -math.inf
         self._allowance_ended = -math.inf
+        self._small_lost = -math.inf  # when a small request last timed out
         self._probes = _Probes()
 
     def share_with_forks(self) -> None:
@@ -163,8 +164,15 @@ class Uplink:
 
     def timed_out(self, size: int, began: float) -> None:
         """Learns of any request's timeout. If a small one has waited long, a node is to blame."""
-        if size < _LARGE_REQUEST and time.monotonic() - began >= _SLOW_TRY:
+        if size >= _LARGE_REQUEST:
+            return
+        self._small_lost = time.monotonic()
+        if self._small_lost - began >= _SLOW_TRY:
             self._timeouts = 0
+
+    def suspects_node(self, since: float) -> bool:
+        """A slow link lets small requests pass, and a frozen node does not."""
+        return self._small_lost > since
 
     def _note_timeout(self, size: int, began: float) -> None:
         if self._timeouts == 0:

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
 import { test } from "node:test";
+import { upload } from "../dist/wire/blobs.js";
 import { Nodes } from "../dist/wire/nodes.js";
 import { BackgroundUpload } from "../dist/worker/background-upload.js";
 import { PollChannel } from "../dist/worker/channel.js";
@@ -93,7 +94,45 @@ function sendInVain(session, background, message) {
   return sizes;
 }
 
-for (const [timeouts, tries] of [[0, 8], [7, 8], [8, 1]]) {
+for (const [name, size, losesPoll, seconds, tries] of [
+  ["a large report", 100_000, true, 14, 8],
+  ["a small report", 10, false, 14, 1],
+  ["a small report", 10, true, 14, 4],
+  ["a report that a slow link needs 2 s for", 20_000, true, 2.5, 1],
+]) {
+  const situation = losesPoll ? "a node seems frozen" : "all polls pass";
+  test(`the tries of ${name} reach ${tries} in ${seconds} s while ${situation}`, async (t) => {
+    const { session, pass, message, background } = sessionWith(t, [size]);
+    if (losesPoll) session.nodes.uplink.silent(100);
+    const sizes = sendInVain(session, background, message);
+    await pass(seconds);
+    assert.equal(sizes.filter((sent) => sent >= sizes[0]).length, tries);
+  });
+}
+
+for (const [proxied, secondsSinceLoss, expected] of [
+  [true, 29, [1000, 1000, 1000, 5000, 1000]],
+  [true, 31, [5000, 2000, 2000, 2000, 5000]],
+  [false, 0, [5000, 2000, 2000, 2000, 5000]],
+]) {
+  const route = proxied ? "through a proxy" : "to a node";
+  test(`a chunk ${route} first gets ${expected[0]} ms, ${secondsSinceLoss} s after a lost poll`, async (t) => {
+    const { session: { nodes }, pass } = sessionWith(t, []);
+    const timeouts = [];
+    nodes.backOff = async () => {};
+    nodes.post = async (_, method, body, timeout) => {
+      if (method === "ClusterStatus") return Buffer.from(JSON.stringify({ proxied }));
+      if (timeouts.push(timeout) < expected.length) throw new Error("no response");
+    };
+    await nodes.survey(nodes.pick(), 0);
+    nodes.uplink.silent(100);
+    await pass(secondsSinceLoss);
+    await upload(nodes, "1".repeat(100_000), true, () => Infinity);
+    assert.deepEqual(timeouts, expected);
+  });
+}
+
+for (const [timeouts, tries] of [[0, 3], [7, 3], [8, 1]]) {
   test(`after ${timeouts} timeouts of chunks, the short tries of a large report end at ${tries}`, async (t) => {
     const { session, pass, message, background } = sessionWith(t, [100_000]);
     session.nodes.post = () => Promise.reject(new Error("the probe gets no response"));
@@ -132,6 +171,18 @@ test("a polling worker stops repeating the result of a revoked attempt", async (
   assert.equal(session.outbox.background.size, 0);
 });
 
+test("a background upload ends the requests of a revoked attempt", async (t) => {
+  const { session, seen, pass, message, background } = sessionWith(t, [100_000, 100_000], { needs: () => 20_000 });
+  const send = t.mock.method(background.beside, "send");
+  background.take(message, true);
+  await pass(10);
+  session.apply({ ...empty, revokes: [{ fence: "0", cause: "JOB_FAILED" }] });
+  await pass(0.1);
+  assert.ok(send.mock.calls[0].arguments[2].aborted);
+  await pass(21);
+  assert.equal(seen.passed[1], 30);
+});
+
 test("a background upload repeats no log that went ahead", (t) => {
   const { session, background } = sessionWith(t, []);
   for (const fence of ["A", "B"]) {
@@ -149,8 +200,8 @@ test("a background upload skips the results of revoked attempts", (t) => {
   const causes = ["JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"];
   session.apply({ ...empty, revokes: causes.map((cause, i) => ({ fence: `${i}`, cause })) });
   const release = (fence) => ({ fence, task: undefined, release: true, leaseLost: true });
-  assert.deepEqual(session.take().reports, ["1", "3"].map(release));
-  assert.deepEqual([...session.outbox.background].map(({ report }) => report.fence), ["0", "2"]);
+  assert.deepEqual(session.take().reports, ["0", "1", "3"].map(release));
+  assert.deepEqual([...session.outbox.background].map(({ report }) => report.fence), ["2"]);
 });
 
 const fail = () => assert.fail("bad gateway");

@@ -139,13 +139,36 @@ def test_a_polling_worker_stops_repeating_the_result_of_a_revoked_attempt(monkey
         tries.append("result" in request["work"]["reports"][0])
         if not tries[-1]:
             return {}
-        session.outbox.note_revoked(fence_of({"index": "1"}))
+        session.outbox.revoke(fence_of({"index": "1"}), "canceled")
         raise Lost(TimeoutError(), True) from TimeoutError()
 
     monkeypatch.setattr(polling, "_try", try_once)
     polling.send(message)
     assert tries == [True, False]
     assert session.outbox.uploading == []
+
+
+@pytest.mark.parametrize(("loses_polls", "expected"), [(False, 3), (True, 6)])
+def test_a_large_report_gets_more_tries_if_a_node_seems_frozen(loses_polls, expected, monkeypatch):
+    monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
+    session, message = session_with(100_000)
+    nodes = Client("127.0.0.1:1").nodes
+    requests = PatientRequests(nodes)
+    polling = Polling(nodes, "node", session, requests, BackgroundUpload(session, requests))
+    tries = []
+
+    def try_once(method, request, waits, attempt):
+        if not request["work"]["reports"]:
+            return {}
+        tries.append(attempt)
+        time.sleep(0.02)  # the clock of Windows is coarse
+        nodes.uplink.timed_out(100 if loses_polls else 100_000, time.monotonic())
+        raise Lost(TimeoutError(), True) from TimeoutError()
+
+    monkeypatch.setattr(polling, "_try", try_once)
+    polling.send(message)
+    assert len(tries) == expected
+    assert len(session.outbox.uploading) == 1
 
 
 def test_a_background_upload_repeats_no_log_that_went_ahead(monkeypatch):
@@ -159,14 +182,36 @@ def test_a_background_upload_repeats_no_log_that_went_ahead(monkeypatch):
 def test_a_background_upload_skips_the_results_of_revoked_attempts(monkeypatch):
     monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
     session, message = session_with(*[100_000] * 4)
-    monkeypatch.setattr(session._work, "revoke", lambda *_: None, raising=False)
+    session._work.revoke = lambda fence, cause, _: session.outbox.revoke(fence_of(fence), cause)
     BackgroundUpload(session, None).take(message, True)
     causes = enumerate(["JOB_CANCELED", "JOB_CANCELED", "LEASE_LOST", "TIMEOUT"], 1)
     with session.lock:
         session.apply({"revokes": [{"fence": {"index": str(i)}, "cause": c} for i, c in causes]})
     reports, _ = session.outbox.take()
-    assert [(r["fence"]["index"], r["lease_lost"]) for r in reports] == [("2", True), ("4", True)]
-    assert [entry.report["fence"]["index"] for entry in session.outbox.uploading] == ["1", "3"]
+    assert [(r["fence"]["index"], r["lease_lost"]) for r in reports] == [(i, True) for i in "124"]
+    assert [entry.report["fence"]["index"] for entry in session.outbox.uploading] == ["3"]
+
+
+def test_a_background_upload_ends_the_requests_of_a_revoked_attempt(eventually):
+    session, message = session_with(100_000, 100_000)
+    abandons = {}
+
+    def send(request, timeout, abandon):
+        index = request["work"]["reports"][0]["fence"]["index"]
+        abandons[index] = abandon
+        if index == "2":
+            return {"acks": [{"fence": {"index": index}, "accepted": True}]}
+        eventually(lambda: abandon.is_set)
+        raise Lost(EOFError(), True)
+
+    requests = SimpleNamespace(send=send, is_link_full=lambda: True)
+    BackgroundUpload(session, requests).take(message, True)
+    eventually(lambda: abandons)
+    with session.lock:
+        session.outbox.revoke(fence_of({"index": "1"}), "canceled")
+        assert abandons["1"].is_set
+    eventually(lambda: len(session.outbox.unanswered) == 1)
+    assert ["release" in entry.report for entry in session.outbox.unsent] == [True]
 
 
 @pytest.mark.parametrize("first", ["lost", "fails"])

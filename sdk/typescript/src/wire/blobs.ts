@@ -4,7 +4,13 @@ import { FanfoldError } from "../errors";
 import { maxInline } from "../values";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
-import type { Nodes } from "./nodes";
+import { type Nodes, shortTry, tryTimeout } from "./nodes";
+
+/**
+ * The timeout of a result's chunk in the given try, from 0, while a proxy may choose a frozen node. If every chunk
+ * began with a long try, the task could time out. Every fourth is long, in case the link is only slow.
+ */
+const hurriedTimeout = (tries: number): number => (tries % 4 === 3 ? tryTimeout(0) : shortTry);
 
 export async function upload(
   nodes: Nodes,
@@ -20,13 +26,14 @@ export async function upload(
   for (let index = 0; index * maxInline < whole.length; index++) {
     const data = whole.subarray(index * maxInline, (index + 1) * maxInline);
     const request = PutChunkRequest.encode({ blob: id, index, data, result });
-    const attempt = (node: string, timeout: number): Promise<Buffer> => {
+    const attempt = (node: string, timeout: number, tries: number): Promise<Buffer> => {
       if (!isWanted()) throw new FanfoldError("CANCELED", "the value is no longer needed");
       const put = (limit: number, abandoned?: AbortSignal): Promise<Buffer> =>
         nodes.post(node, "PutChunk", request, limit, false, abandoned);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
       if (!result) return put(timeout);
-      return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, timeout, put));
+      const usual = nodes.mayHitFrozenNode(node) ? hurriedTimeout(tries) : timeout;
+      return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, usual, put));
     };
     await nodes.retry(deadline(), false, attempt, onRetry);
     sums.update(createHash("sha256").update(data).digest());

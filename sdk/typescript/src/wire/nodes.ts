@@ -15,6 +15,9 @@ export const service = "/fanfold.v1.Fanfold/";
 /** The largest request, in bytes. Stock proxies accept 1 MiB. */
 export const maxRequest = 900 << 10;
 
+/** The timeout of a try that may reach a frozen node, and is repeated at once. */
+export const shortTry = 1000;
+
 const retestAfter = 10_000;
 const firstTimeout = 2500; // of a call, while no node has ever been reached
 const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;
@@ -215,6 +218,11 @@ export class Nodes {
     }
   }
 
+  /** Whether that address is a proxy, and a node has seemed frozen lately. */
+  mayHitFrozenNode(node: string): boolean {
+    return this.uplink.suspectsNode && this.#proxied.get(node) === true;
+  }
+
   /** Reports whether a node responds at all. */
   async ping(node: string): Promise<boolean> {
     if (this.closed) return false;
@@ -234,7 +242,7 @@ export class Nodes {
   async retry<T>(
     deadline: number,
     changes: boolean,
-    attempt: (node: string, timeout: number) => Promise<T>,
+    attempt: (node: string, timeout: number, tries: number) => Promise<T>,
     onRetry?: (error: FanfoldError) => void,
   ): Promise<T> {
     const started = now();
@@ -242,7 +250,7 @@ export class Nodes {
     for (let tries = 0; ; tries++) {
       const node = this.pick();
       try {
-        return await attempt(node, Math.max(1, Math.min(tryTimeout(tries), deadline - now())));
+        return await attempt(node, Math.max(1, Math.min(tryTimeout(tries), deadline - now())), tries);
       } catch (thrown) {
         const error = asFanfoldError(thrown);
         if (!isTransient(error.code)) throw this.givenUp(error, changes && unknown);

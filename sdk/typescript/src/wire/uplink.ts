@@ -23,6 +23,7 @@ const probeTick = 1000; // at which a long try checks whether a probe is due
 const lostAfter = 2; // times what the try needs at the speed of a probe
 // The first size passes a full link soon, and the last is below the usual body limit.
 const probeSizes = [largeRequest, 128 << 10, 512 << 10];
+const suspectFor = 30_000;
 const whitespace = " \t\r\n";
 
 /** Sends a probe, and fails unless a node answers it. */
@@ -47,6 +48,8 @@ export class Uplink {
   #probeSent = -Infinity;
   /** The latest probe that was answered. */
   #latestProbe = { began: -Infinity, took: 0 };
+  /** When a small request last went unanswered. */
+  #smallLost = -Infinity;
   readonly #longTries = new Set<AbortController>();
 
   /** `fullTry` is the longest timeout without an allowance. */
@@ -81,7 +84,14 @@ export class Uplink {
 
   /** Learns of any request that a node leaves unanswered. If that is small, the link is not to blame. */
   silent(size: number): void {
-    if (size < largeRequest) this.#timeouts = 0;
+    if (size >= largeRequest) return;
+    this.#timeouts = 0;
+    this.#smallLost = now();
+  }
+
+  /** Whether a node has seemed frozen lately. A proxy may keep choosing it. */
+  get suspectsNode(): boolean {
+    return now() < this.#smallLost + suspectFor;
   }
 
   #leastTimeout(): number {

@@ -36,10 +36,11 @@ export class BackgroundUpload {
   }
 
   /**
-   * Returns a message without the reports that are now queued. A new report joins only after a timeout, or while
-   * the link is slow.
+   * Returns a message without the reports that are now queued, or were revoked. A new report joins only after a
+   * timeout, or while the link is slow.
    */
-  take(work: WorkRequest, timedOut: boolean): WorkRequest {
+  take(whole: WorkRequest, timedOut: boolean): WorkRequest {
+    const work = this.session.outbox.withoutRevoked(whole);
     const queue = this.session.outbox.background;
     if (!timedOut && queue.size === 0) return work;
     const takesNew = timedOut || this.#lastTook === 0 || this.#lastTook > quick;
@@ -72,6 +73,7 @@ export class BackgroundUpload {
       const began = now();
       const answer = await this.#upload(entry, running.signal);
       if (running.signal.aborted) return;
+      if (!queue.has(entry)) continue; // its attempt was revoked
       if (!answer && now() - began < patientTimeout * 0.99) break; // a timer can fire a little early
       queue.delete(entry);
       if (!answer) {
@@ -90,6 +92,7 @@ export class BackgroundUpload {
   /** Returns the first answer, or undefined if the patient request fails before that. */
   async #upload(entry: Entry, ended: AbortSignal): Promise<Answer | undefined> {
     const { promise, resolve } = Promise.withResolvers<Answer | undefined>();
+    entry.endUpload = () => resolve(undefined);
     const over = new AbortController();
     const abandoned = AbortSignal.any([ended, over.signal]);
     const send = async (timeout: number): Promise<void> => {

@@ -6,7 +6,7 @@ import { asFanfoldError, readBody } from "../wire/connect";
 import {
   type Hello, PollWorkRequest, type Report, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
 } from "../wire/messages";
-import { abandon, type Nodes, type Route, service } from "../wire/nodes";
+import { abandon, type Nodes, type Route, service, shortTry } from "../wire/nodes";
 import { Stream } from "../wire/stream";
 import type { BackgroundUpload } from "./background-upload";
 import type { Session } from "./session";
@@ -21,6 +21,10 @@ const tooSlow = new Error("the reports need more time than a message has");
 const isTooSlow = (error: unknown): boolean => error instanceof Error && error.cause === tooSlow;
 /** The timeouts of the repeats of a large message, which the proxy may send to another node. */
 const largeRepeats = [1000, 1000, 1000, 2000, 1000, 1000, 1000];
+/** A large message gets more tries only if a node seems frozen. On a slow link, they would waste most of a drain. */
+const shortTries = 3;
+/** In bytes per millisecond. A small message's short try outlasts it, or the repeats would fill such a link. */
+const slowestLink = 10;
 
 export interface Channel {
   /** A node has begun to respond. */
@@ -106,7 +110,7 @@ export class PollChannel implements Channel {
 
   async send(whole: WorkRequest): Promise<void> {
     const { session, background } = this;
-    const work = background.take(session.outbox.withoutRevoked(whole), false);
+    const work = background.take(whole, false);
     const request = SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work });
     const { reports = [], logs = [] } = work;
     const divisible = reports.length + logs.length > 1;
@@ -117,7 +121,7 @@ export class PollChannel implements Channel {
     try {
       response = await (reports.length > 0 ? session.nodes.bodyLimit.confirm(request.length, call) : call());
     } catch (error) {
-      if (isTooSlow(error)) return this.send(background.take(session.outbox.withoutRevoked(work), true));
+      if (isTooSlow(error)) return this.send(background.take(work, true));
       if (!isOverBodyLimit(error)) throw error;
       if (divisible) return this.#sendInParts(work);
       if (logs[0]?.lines?.length) return this.send({ ...work, logs: divideLog(logs[0]) });
@@ -137,7 +141,7 @@ export class PollChannel implements Channel {
     const { uplink } = this.session.nodes;
     const send = (silence: number, abandoned?: AbortSignal): Promise<WorkResponse> => {
       abandoned?.addEventListener("abort", this.onSilence);
-      return isLarge ? this.#sendLarge(request, reports, silence) : this.#call("SendWork", request, silence);
+      return isLarge ? this.#sendLarge(request, reports, silence) : this.#sendSmall(request, silence);
     };
     try {
       return await uplink.measure(request.length, usualSilence, send, maxSilence);
@@ -150,15 +154,31 @@ export class PollChannel implements Channel {
 
   async #sendLarge(request: Buffer, reports: readonly Report[], firstSilence: number): Promise<WorkResponse> {
     const { nodes, outbox } = this.session;
-    for (const silence of [firstSilence, ...largeRepeats]) {
+    for (const [i, silence] of [firstSilence, ...largeRepeats].entries()) {
       try {
         return await this.#call("SendWork", request, silence, true);
       } catch (error) {
-        const isFutile = this.background.beside.isLinkFull || nodes.uplink.isStalled;
+        const isLinkSlow = i + 1 >= shortTries && !nodes.uplink.suspectsNode;
+        const isFutile = isLinkSlow || this.background.beside.isLinkFull || nodes.uplink.isStalled;
         if (!isTooSlow(error) || isFutile || outbox.revokedAmong(reports).length > 0) throw error;
       }
     }
     throw new Error("no try was answered in time", { cause: tooSlow });
+  }
+
+  /** Sends a message without large reports. While a node seems frozen, short tries come before the usual one. */
+  async #sendSmall(request: Buffer, silence: number): Promise<WorkResponse> {
+    const short = shortTry + request.length / slowestLink;
+    const mayBeLost = this.session.nodes.uplink.suspectsNode && !this.background.beside.isLinkFull;
+    const isHurried = mayBeLost && short < usualSilence;
+    for (let tries = 0; isHurried && tries < shortTries; tries++) {
+      try {
+        return await this.#call("SendWork", request, short, true);
+      } catch (error) {
+        if (!isTooSlow(error)) throw error;
+      }
+    }
+    return this.#call("SendWork", request, silence);
   }
 
   /** Logs and progress come before the reports that end their tasks, and a goodbye comes last. */
@@ -169,15 +189,15 @@ export class PollChannel implements Channel {
     await this.send({ ...rest, logs: logs.slice(logHalf), reports: reports.slice(half) });
   }
 
-  /** After `silence` ms without a response, the link is in doubt, or a call with large reports fails. */
-  async #call(method: string, body: Buffer, silence: number, isLarge = false): Promise<WorkResponse> {
+  /** After `silence` ms without a response, the link is in doubt, or a call that `givesUp` fails. */
+  async #call(method: string, body: Buffer, silence: number, givesUp = false): Promise<WorkResponse> {
     if (this.#finished) throw new Error("the channel is closed");
     const { nodes } = this.session;
     const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
     const onSilence = (): void => {
+      if (givesUp) return abandon(request, body.length, tooSlow);
       nodes.uplink.silent(body.length);
-      if (isLarge) abandon(request, body.length, tooSlow);
-      else this.onSilence();
+      this.onSilence();
     };
     const delay = 2 * this.background.beside.delay; // a new connection needs two round trips
     const timer = this.answered ? setInterval(onSilence, silence + delay) : undefined;

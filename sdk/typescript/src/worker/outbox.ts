@@ -36,6 +36,8 @@ export interface Entry {
   uploads: number;
   /** The leader has revoked the attempt, and will reject its result. */
   revoked?: boolean;
+  /** Ends the requests of its background upload, if that is under way. */
+  endUpload?: () => void;
   /** When a new link first began with a large report. */
   resentSince?: number;
   /** Set if the application wants to know of the acknowledgment. */
@@ -255,7 +257,7 @@ export class Outbox {
   }
 
   /**
-   * Gives up the attempt's result if it was set aside, goes in chunks, or waits for a background upload. The leader
+   * Gives up the attempt's result if it was set aside, goes in chunks, or is in the background upload. The leader
    * would reject it, and the results behind it could time out.
    */
   revoke(fence: string, kind: StopKind): void {
@@ -263,8 +265,8 @@ export class Outbox {
     if (!entry) return;
     // A lease is also lost when its report has just been accepted.
     entry.revoked ||= kind !== "lost" && entry.report.result !== undefined;
-    const [underWay] = this.background;
-    const wasQueued = entry.revoked && entry !== underWay && this.background.delete(entry);
+    const wasQueued = entry.revoked && this.background.delete(entry);
+    if (wasQueued) entry.endUpload?.();
     const isUploading = wasQueued || entry.state === "uploading";
     const wasSetAside = this.#oversized.delete(entry);
     if (!isUploading && !wasSetAside) return;
@@ -283,9 +285,9 @@ export class Outbox {
     entry.revoked = false;
   }
 
-  /** The large reports of revoked attempts, except those that a background upload has taken. */
+  /** The large reports of revoked attempts. */
   revokedAmong(reports: readonly Report[]): Entry[] {
-    return this.largeAmong(reports).filter((entry) => entry.revoked && !this.background.has(entry));
+    return this.largeAmong(reports).filter((entry) => entry.revoked);
   }
 
   /** Returns a polling worker's message with releases in place of those reports. */
