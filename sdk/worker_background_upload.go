@@ -17,9 +17,7 @@ import (
 // lost, so short duplicates follow at growing intervals.
 
 const (
-	// A large part gets more tries only if a node seems frozen. On a slow link, they would waste
-	// most of a drain.
-	shortTries     = 3
+	shortTries     = 3               // see needsMoreTries
 	patientTimeout = 2 * time.Minute // a node waits no longer for the body of a request
 	// An upload that takes longer shows a slow link. It is also the first interval.
 	quickRequest = time.Second
@@ -48,6 +46,12 @@ func hasLargePart(m *apiv1.WorkRequest) bool {
 	isLargeWrite := func(w *apiv1.JournalWrite) bool { return w.SizeVT() >= largeReport }
 	hasOne := slices.ContainsFunc(m.Reports, isLargeReport) || slices.ContainsFunc(m.JournalWrites, isLargeWrite)
 	return hasOne && !m.Goodbye
+}
+
+// needsMoreTries reports whether a large message that began at that time gets more than shortTries. They
+// help against a frozen node. But on a slow link, they would waste most of a drain.
+func (s *session) needsMoreTries(began time.Time) bool {
+	return s.worker.client.router.SuspectsNode(began) && !s.isStopping()
 }
 
 // startBackgroundUpload takes the large parts out of a message that has timed out.

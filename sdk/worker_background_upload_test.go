@@ -3,7 +3,9 @@ package sdk
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -195,14 +197,23 @@ func TestBackgroundUpload_OutlastsLostRequests(t *testing.T) {
 }
 
 func TestBackgroundUpload_BeginsLaterIfANodeSeemsFrozen(t *testing.T) {
-	for small, want := range map[time.Duration]int{0: 3, lostRequest: 8} {
+	for _, test := range []struct {
+		poll   time.Duration
+		drains bool
+		tries  int
+	}{{0, false, 3}, {lostRequest, false, 8}, {lostRequest, true, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			proxy := &slowProxy{large: func(int, uint64) (time.Duration, error) { return lostRequest, nil }}
 			s := pollSlowly(t, proxy)
+			if test.drains {
+				stopping := make(chan struct{})
+				close(stopping)
+				s.stopping = stopping
+			}
 			s.postResult(1, 200_000)
 			poll := func(ctx context.Context, _ time.Duration) error {
 				select {
-				case <-time.After(small):
+				case <-time.After(test.poll):
 				case <-ctx.Done():
 				}
 				return ctx.Err()
@@ -214,8 +225,8 @@ func TestBackgroundUpload_BeginsLaterIfANodeSeemsFrozen(t *testing.T) {
 			synctest.Wait()
 			proxy.mu.Lock()
 			defer proxy.mu.Unlock()
-			if got := proxy.tries - 1; got != want { // without the patient request
-				t.Errorf("%d tries while a poll takes %v, want %d", got, small, want)
+			if got := proxy.tries - 1; got != test.tries { // without the patient request
+				t.Errorf("%d tries, want %+v", got, test)
 			}
 		})
 	}
@@ -290,6 +301,28 @@ func TestBackgroundUpload_SkipsTheResultsOfRevokedAttempts(t *testing.T) {
 			t.Errorf("released %v, and still queued %v", released, queued)
 		}
 	})
+}
+
+func TestShutdown_WarnsOfUnconfirmedResults(t *testing.T) {
+	for needs, want := range map[time.Duration]bool{0: false, lostRequest: true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := pollSlowly(t, &slowProxy{large: func(int, uint64) (time.Duration, error) { return needs, nil }})
+			var log strings.Builder
+			s.log = slog.New(slog.NewTextHandler(&log, nil))
+			s.postResult(1, 200_000)
+			s.postResult(2, 200_000)
+			s.receive(&apiv1.WorkResponse{Revokes: []*apiv1.Revoke{{Fence: &apiv1.Fence{Index: 2}, Cause: "TIMEOUT"}}})
+			d := &shutdown{session: s, disconnected: make(chan struct{})}
+			context.AfterFunc(s.life, func() { close(d.disconnected) })
+			if err := d.drain(); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if strings.Contains(log.String(), `lengthen the drain timeout" results=1`) != want {
+				t.Errorf("an upload needs %v, and the worker logs:\n%s", needs, &log)
+			}
+		})
+	}
 }
 
 func TestPolling_StopsRepeatingTheResultOfARevokedAttempt(t *testing.T) {

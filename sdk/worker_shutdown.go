@@ -246,8 +246,25 @@ func (d *shutdown) leave() {
 	stop := timeout.AfterFunc(leaveTime, d.end)
 	defer stop()
 	<-d.disconnected // the leader closes the stream
+	d.warnOfUndelivered()
 	d.log.Info("worker stopped")
 	d.finish()
+}
+
+// warnOfUndelivered is for a session that has ended. The work of those tasks is done, but may be lost.
+func (s *session) warnOfUndelivered() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := 0
+	for f, r := range s.reports {
+		if !r.GetRelease() && s.revokedReports[f] != r {
+			n++
+		}
+	}
+	if n > 0 {
+		s.log.Warn("the shutdown has ended with unconfirmed results, whose tasks may run again: "+
+			"on a slow link, lengthen the drain timeout", "results", n)
+	}
 }
 
 // finish stops what is left of a session whose connection has ended.

@@ -428,7 +428,7 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	defer startOver()
 	began, timeouts := time.Now(), 0
 	send := func(ctx context.Context) error {
-		isFutile := timeouts >= shortTries && hasLargePart(m) && !client.router.SuspectsNode(began)
+		isFutile := timeouts >= shortTries && hasLargePart(m) && !s.needsMoreTries(began)
 		if isFutile {
 			s.startBackgroundUpload(m)
 		}

@@ -41,6 +41,7 @@ type uplink struct {
 	longTries    context.Context // ends when they are abandoned
 	abandon      context.CancelFunc
 	smallLost    time.Time // when a small request last timed out
+	neededTime   bool      // the latest large request has passed, but would have missed a short try
 }
 
 // IsUplinkSlow reports whether large requests currently stall or need more time.
@@ -74,6 +75,8 @@ func (u *uplink) begin(size int) (time.Duration, context.Context) {
 		return u.allowance, u.longTries
 	case u.timeouts >= slowAfterTimeouts: // short tries would only fill the link further
 		return TryTimeout, context.Background()
+	case u.neededTime: // each chunk would otherwise begin with futile tries
+		return TryTimeout, context.Background()
 	}
 	return 0, context.Background()
 }
@@ -105,6 +108,7 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 		u.stalledSize = size
 	}
 	u.timeouts++
+	u.neededTime = false
 	age := time.Since(u.stalledSince)
 	wasSlow := began.Before(u.slowUntil)
 	if wasSlow && u.allowance > 0 {
@@ -120,6 +124,7 @@ func (u *uplink) noteTimeout(size int, began time.Time) {
 func (u *uplink) noteAnswer(size int, began time.Time) {
 	took := time.Since(began)
 	projected := u.project(size, took)
+	u.neededTime = projected >= shortTryTimeout
 	switch {
 	case projected < slowTry:
 		u.endAllowance()

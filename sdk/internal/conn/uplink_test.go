@@ -106,7 +106,7 @@ func TestUplink_TakesNoFailoverForASlowLink(t *testing.T) {
 			try(size, TryTimeout, true)
 			try(size, 3*time.Second, false)
 		}
-		if got, _ := link.begin(size); got != 0 {
+		if got, _ := link.begin(size); got != TryTimeout { // as for any try
 			t.Errorf("after single timeouts, the allowance is %v", got)
 		}
 		for range 2 * slowAfterTimeouts {
@@ -228,4 +228,25 @@ func TestUplink_AQuickAnswerAbandonsTheLongTries(t *testing.T) {
 			t.Error("a long try goes on although the link is fast")
 		}
 	})
+}
+
+func TestTry_GivesAChunkTheTimeThatThePreviousOneNeeded(t *testing.T) {
+	for previous, wantPassed := range map[time.Duration]bool{100 * time.Millisecond: false, 3 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			const base, chunk = "http://proxy", 256 << 10
+			router := probingRouter(t, func(context.Context, int) error { return nil })
+			router.paths[hostOf(base)] = &path{proxied: true}
+			try := func(needs time.Duration) error {
+				put := func(ctx context.Context) error { return upload(ctx, needs) }
+				return router.Try(t.Context(), base, 0, TryTimeout, chunk, put)
+			}
+			if err := try(previous); err != nil {
+				t.Fatal(err)
+			}
+			router.NoteTimeout(base)
+			if err := try(3 * time.Second); (err == nil) != wantPassed {
+				t.Errorf("after a chunk that needed %v, the first try of a slow one returns %v", previous, err)
+			}
+		})
+	}
 }

@@ -33,6 +33,10 @@ _SLOW_WARNING = (
     "tasks' timeouts keep running: lower the worker's concurrency, or return less; if its lease "
     "runs out, lengthen it"
 )
+_UNDELIVERED_WARNING = (
+    "the shutdown has ended with %d unconfirmed results, whose tasks may run again: on a slow "
+    "link, lengthen the drain"
+)
 
 
 def size_of_log(log: dict[str, Any]) -> int:
@@ -201,6 +205,13 @@ class Outbox:
     def warn_of_slow_upload(self) -> None:
         largest = max(self._deliverable(), key=lambda entry: entry.size)
         self._warn(_SLOW_WARNING, largest.report)
+
+    def warn_of_undelivered(self) -> None:
+        """Is for a session that has ended. The work of those tasks is done, but may be lost."""
+        entries = self.unanswered.values()
+        count = sum("release" not in entry.report and not entry.is_revoked for entry in entries)
+        if count:
+            _log.warning(_UNDELIVERED_WARNING, count)
 
     def _warn(self, warning: str, report: dict[str, Any]) -> None:
         """Without a warning, the report's job would seem to hang in its task."""

@@ -17,8 +17,8 @@ from ._wire import TRY_TIMEOUT, Lost, Nodes, Refused
 _WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
 _SHORT_WAIT = 0.25  # after a timeout
 _TRIES = 6
-# A large report gets more tries only if a node seems frozen. On a slow link, they would waste most
-# of a drain.
+# A large report gets more tries only against a frozen node, and not in a drain: on a slow link,
+# they would waste most of it.
 _LARGE_TRIES = 3
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
 # All reports wait behind a message, and the cluster repeats a task that is not reported 20 s after
@@ -95,7 +95,8 @@ class Polling:
 
     def _is_futile(self, large: Message, timeouts: int, began: float) -> bool:
         """Whether a SendWork request with large reports should get no more short tries."""
-        if timeouts >= _LARGE_TRIES and not self._nodes.uplink.suspects_node(since=began):
+        needs_more = self._nodes.uplink.suspects_node(since=began) and not self._session.is_draining
+        if timeouts >= _LARGE_TRIES and not needs_more:
             return True
         with self._session.lock:
             revoked = self._session.outbox.revoked_among(large["work"]["reports"])

@@ -9,7 +9,6 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from ._attempt import fence_of
 from ._dispatcher import Dispatcher
 from ._outbox import Entry
 from ._outcome import for_release_0_3
@@ -137,6 +136,10 @@ class Session:
         if m.get("heartbeat") or m.get("acks"):
             self.answered_at = self.heard_at
         return self.apply(m)
+
+    @property
+    def is_draining(self) -> bool:
+        return self._work.draining
 
     def apply(self, m: Message) -> bool:
         """The part of receive that also holds for a response beside the channel."""

@@ -85,6 +85,8 @@ class Shutdown:
             self._work.lock.notify_all()
         self._connection.join(_ANSWER_WAIT)
         self._session.closed = True
+        with self._work.lock:
+            self._work.outbox.warn_of_undelivered()
 
     def _quiet(self) -> bool:
         return not self._work.attempts and self._answered()

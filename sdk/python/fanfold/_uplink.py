@@ -18,6 +18,7 @@ _SLOW_AFTER, _SLOW_AFTER_TIMEOUTS = 10.0, 8
 _MAX_ALLOWANCE = 120.0  # a node waits no longer for the body of a request
 _SLOW_TRY = 2.0  # a quicker try ends the allowance, and a slower one renews it
 _ALLOWANCE_LASTS = 60.0
+SHORT_TRY = 1.0  # see Nodes.try_timeout
 _HEADROOM = 4  # an allowance is this many times what a request has needed
 _SLOW_PROBE = 3.0  # longer than the round trips of a new connection to a distant node
 _PROBE_TIMEOUT, _PROBE_PAUSE = 60.0, 5.0
@@ -103,6 +104,7 @@ class Uplink:
         self._stall_probes_due = -math.inf
         self._allowance_ended = -math.inf
         self._small_lost = -math.inf  # when a small request last timed out
+        self._needed_time = False  # the latest large request passed, but not within a short try
         self._probes = _Probes()
 
     def share_with_forks(self) -> None:
@@ -115,6 +117,8 @@ class Uplink:
             return 0.0
         if self._allowance and self.is_slow():
             return self._allowance
+        if self._needed_time:
+            return self._full_try  # each chunk would otherwise begin with futile tries
         # Short tries would only fill the link further.
         return self._full_try if self._timeouts >= _SLOW_AFTER_TIMEOUTS else 0.0
 
@@ -178,6 +182,7 @@ class Uplink:
         if self._timeouts == 0:
             self._stalled_since, self._stalled_size = began, size
         self._timeouts += 1
+        self._needed_time = False
         now = time.monotonic()
         age = now - self._stalled_since
         was_slow = began < self._slow_until
@@ -236,6 +241,7 @@ class Uplink:
     def _note_answer(self, size: int, began: float) -> None:
         now = time.monotonic()
         projected = self._project(size, now - began)
+        self._needed_time = projected >= SHORT_TRY
         if projected < _SLOW_TRY:
             self._end_allowance()
         elif self._timeouts and size < self._stalled_size / 2:

@@ -23,14 +23,14 @@ from urllib.parse import urlsplit
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_denial, is_verdict, refusal
 from ._routes import Routes
-from ._uplink import Uplink, discard_unsent
+from ._uplink import SHORT_TRY, Uplink, discard_unsent
 from ._warnings import warn_of_late_jobs, warn_once
 
 SERVICE = "/fanfold.v1.Fanfold/"
 TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a call
 # After a try has timed out, the next ones are shorter for a while: a proxy may keep sending some
 # requests to a frozen node. Every fourth gets the full time, in case the cluster is only slow.
-_SHORT_TRY, _SUSPECT_FOR = 1.0, 30.0
+_SUSPECT_FOR = 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
@@ -317,7 +317,7 @@ class Nodes:
         """
         short = (self._timeouts if attempt is None else attempt) % 4
         suspect = time.monotonic() - self._timed_out < _SUSPECT_FOR and short
-        return _SHORT_TRY if suspect else TRY_TIMEOUT
+        return SHORT_TRY if suspect else TRY_TIMEOUT
 
     def timed_out(self, node: str) -> None:
         """Notes a try without a response. Idle connections may lead to the same frozen node."""

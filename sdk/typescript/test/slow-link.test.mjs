@@ -132,6 +132,40 @@ for (const [proxied, secondsSinceLoss, expected] of [
   });
 }
 
+test("a chunk gets the usual time if the previous one has needed it", async (t) => {
+  const { session: { nodes }, pass } = sessionWith(t, []);
+  const timeouts = [];
+  nodes.mayHitFrozenNode = () => true;
+  nodes.backOff = async () => {};
+  nodes.post = async (_node, _method, _body, timeout) => {
+    timeouts.push(timeout);
+    await new Promise((resolve) => setTimeout(resolve, Math.min(timeout, 3000)));
+    if (timeout < 3000) throw new Error("no response");
+  };
+  void upload(nodes, "1".repeat(700_000), true, () => Infinity);
+  await pass(15);
+  assert.deepEqual(timeouts, [1000, 1000, 1000, 5000, 5000, 5000]);
+});
+
+test("in a drain, a large report gets three tries on all links together", async (t) => {
+  const { session, pass, message, background } = sessionWith(t, [100_000]);
+  t.mock.getter(session, "isDraining", () => true);
+  session.nodes.uplink.silent(100);
+  sendInVain(session, background, message);
+  await pass(1);
+  sendInVain(session, background, message);
+  await pass(4.2); // the first link's second try has timed out too
+  assert.equal(session.outbox.background.size, 1);
+});
+
+test("a shutdown warns of unconfirmed results", (t) => {
+  const { session } = sessionWith(t, [100_000, 100_000]);
+  session.apply({ ...empty, revokes: [{ fence: "1", cause: "JOB_FAILED" }] });
+  const post = t.mock.method(session.outbox, "post");
+  session.outbox.warnOfUndelivered();
+  assert.match(post.mock.calls[0].arguments[0][1], /ended with 1 unconfirmed results/);
+});
+
 for (const [timeouts, tries] of [[0, 3], [7, 3], [8, 1]]) {
   test(`after ${timeouts} timeouts of chunks, the short tries of a large report end at ${tries}`, async (t) => {
     const { session, pass, message, background } = sessionWith(t, [100_000]);

@@ -17,6 +17,8 @@ from fanfold._outbox import Outbox
 from fanfold._patient import PatientRequests
 from fanfold._polling import Polling
 from fanfold._session import Session
+from fanfold._shutdown import Shutdown
+from fanfold._uplink import Uplink
 from fanfold._wire import Lost
 from fanfold.testing import running_worker
 
@@ -73,7 +75,7 @@ def test_an_upload_that_outlasts_the_lease_repeats_no_task(
 def session_with(*sizes):
     """A session that has sent reports of those sizes, and their message."""
     work = SimpleNamespace(lock=threading.Condition(), outbox=Outbox(), attempts={})
-    work.lease_until = math.inf
+    work.lease_until, work.draining = math.inf, False
     for index, size in enumerate(sizes, 1):
         fence = {"index": str(index)}
         report = {"fence": fence, "task": {"job": "AA=="}, "result": {"inline": "x" * size}}
@@ -148,10 +150,32 @@ def test_a_polling_worker_stops_repeating_the_result_of_a_revoked_attempt(monkey
     assert session.outbox.uploading == []
 
 
-@pytest.mark.parametrize(("loses_polls", "expected"), [(False, 3), (True, 6)])
-def test_a_large_report_gets_more_tries_if_a_node_seems_frozen(loses_polls, expected, monkeypatch):
+@pytest.mark.parametrize(("previous", "expected"), [(0.1, 0), (3, 5)])
+def test_a_chunk_gets_the_time_that_the_previous_one_needed(previous, expected, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr("fanfold._uplink.time", clock)
+    uplink = Uplink(5, None)
+    with uplink.measure(250_000):
+        clock.monotonic = lambda: previous
+    assert uplink.allowance(250_000) == expected
+
+
+def test_a_shutdown_warns_of_unconfirmed_results(caplog):
+    session, _ = session_with(100_000, 100_000)
+    session.outbox.revoke(fence_of({"index": "2"}), "canceled")
+    Shutdown(session._work, session, SimpleNamespace(join=lambda _: None), None)._leave()
+    assert "the shutdown has ended with 1 unconfirmed results" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("loses_polls", "drains", "expected"), [(False, False, 3), (True, False, 6), (True, True, 3)]
+)
+def test_a_large_report_gets_more_tries_if_a_node_seems_frozen(
+    loses_polls, drains, expected, monkeypatch
+):
     monkeypatch.setattr("fanfold._background_upload.start", lambda _: None)
     session, message = session_with(100_000)
+    session._work.draining = drains
     nodes = Client("127.0.0.1:1").nodes
     requests = PatientRequests(nodes)
     polling = Polling(nodes, "node", session, requests, BackgroundUpload(session, requests))

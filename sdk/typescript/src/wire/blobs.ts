@@ -4,7 +4,8 @@ import { FanfoldError } from "../errors";
 import { maxInline } from "../values";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
-import { type Nodes, shortTry, tryTimeout } from "./nodes";
+import { type Nodes, tryTimeout } from "./nodes";
+import { shortTry } from "./uplink";
 
 /**
  * The timeout of a result's chunk in the given try, from 0, while a proxy may choose a frozen node. If every chunk
@@ -32,7 +33,7 @@ export async function upload(
         nodes.post(node, "PutChunk", request, limit, false, abandoned);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
       if (!result) return put(timeout);
-      const usual = nodes.mayHitFrozenNode(node) ? hurriedTimeout(tries) : timeout;
+      const usual = nodes.mayHitFrozenNode(node) && !nodes.uplink.neededTime ? hurriedTimeout(tries) : timeout;
       return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, usual, put));
     };
     await nodes.retry(deadline(), false, attempt, onRetry);

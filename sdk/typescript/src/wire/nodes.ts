@@ -15,9 +15,6 @@ export const service = "/fanfold.v1.Fanfold/";
 /** The largest request, in bytes. Stock proxies accept 1 MiB. */
 export const maxRequest = 900 << 10;
 
-/** The timeout of a try that may reach a frozen node, and is repeated at once. */
-export const shortTry = 1000;
-
 const retestAfter = 10_000;
 const firstTimeout = 2500; // of a call, while no node has ever been reached
 const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;

@@ -10,6 +10,8 @@ import { randomBytes } from "node:crypto";
 import { now } from "../duration";
 
 export const largeRequest = 32 << 10;
+/** The timeout of a try that may reach a frozen node, and is repeated at once. */
+export const shortTry = 1000;
 const slowAfter = 10_000; // outlasts a failover
 const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
 const maxAllowance = 120_000; // a node waits no longer for the body of a request
@@ -34,6 +36,8 @@ type Send<T> = (timeout: number, abandoned?: AbortSignal) => Promise<T>;
 
 /** What a worker has learned about the time that its large requests need. */
 export class Uplink {
+  /** The latest large request that passed would have missed a short try. */
+  neededTime = false;
   /** In a row. */
   #timeouts = 0;
   /** When the first of them began. */
@@ -183,6 +187,7 @@ export class Uplink {
   #noteAnswer(size: number, began: number): void {
     const took = now() - began;
     const projected = this.#project(size, took);
+    this.neededTime = projected >= shortTry;
     if (projected < slowTry) {
       this.#endAllowance();
     } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {

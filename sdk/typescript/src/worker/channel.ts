@@ -6,9 +6,11 @@ import { asFanfoldError, readBody } from "../wire/connect";
 import {
   type Hello, PollWorkRequest, type Report, SendWorkRequest, type TaskLog, WorkRequest, WorkResponse,
 } from "../wire/messages";
-import { abandon, type Nodes, type Route, service, shortTry } from "../wire/nodes";
+import { abandon, type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
+import { shortTry } from "../wire/uplink";
 import type { BackgroundUpload } from "./background-upload";
+import type { Entry } from "./outbox";
 import type { Session } from "./session";
 
 const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
@@ -21,7 +23,7 @@ const tooSlow = new Error("the reports need more time than a message has");
 const isTooSlow = (error: unknown): boolean => error instanceof Error && error.cause === tooSlow;
 /** The timeouts of the repeats of a large message, which the proxy may send to another node. */
 const largeRepeats = [1000, 1000, 1000, 2000, 1000, 1000, 1000];
-/** A large message gets more tries only if a node seems frozen. On a slow link, they would waste most of a drain. */
+/** A large message gets more only against a frozen node, and not in a drain: on a slow link, they waste most of it. */
 const shortTries = 3;
 /** In bytes per millisecond. A small message's short try outlasts it, or the repeats would fill such a link. */
 const slowestLink = 10;
@@ -153,17 +155,26 @@ export class PollChannel implements Channel {
   }
 
   async #sendLarge(request: Buffer, reports: readonly Report[], firstSilence: number): Promise<WorkResponse> {
-    const { nodes, outbox } = this.session;
-    for (const [i, silence] of [firstSilence, ...largeRepeats].entries()) {
+    for (const silence of [firstSilence, ...largeRepeats]) {
       try {
         return await this.#call("SendWork", request, silence, true);
       } catch (error) {
-        const isLinkSlow = i + 1 >= shortTries && !nodes.uplink.suspectsNode;
-        const isFutile = isLinkSlow || this.background.beside.isLinkFull || nodes.uplink.isStalled;
-        if (!isTooSlow(error) || isFutile || outbox.revokedAmong(reports).length > 0) throw error;
+        if (!isTooSlow(error)) throw error;
+        // Lost polls can replace one link after another before its tries are used up.
+        const entries = this.session.outbox.largeAmong(reports);
+        for (const entry of entries) entry.timeouts = (entry.timeouts ?? 0) + 1;
+        if (this.#isFutile(entries)) throw error;
       }
     }
     throw new Error("no try was answered in time", { cause: tooSlow });
+  }
+
+  /** Whether a message with those large reports should get no more short tries. */
+  #isFutile(entries: Entry[]): boolean {
+    const { nodes: { uplink }, isDraining } = this.session;
+    const limit = uplink.suspectsNode && !isDraining ? 1 + largeRepeats.length : shortTries;
+    const isOver = entries.some(({ revoked, timeouts = 0 }) => revoked === true || timeouts >= limit);
+    return isOver || this.background.beside.isLinkFull || uplink.isStalled;
   }
 
   /** Sends a message without large reports. While a node seems frozen, short tries come before the usual one. */

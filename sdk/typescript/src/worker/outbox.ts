@@ -38,6 +38,8 @@ export interface Entry {
   revoked?: boolean;
   /** Ends the requests of its background upload, if that is under way. */
   endUpload?: () => void;
+  /** Of the tries of a large report, on any link. */
+  timeouts?: number;
   /** When a new link first began with a large report. */
   resentSince?: number;
   /** Set if the application wants to know of the acknowledgment. */
@@ -230,6 +232,14 @@ export class Outbox {
     this.#warnOfReport(`the upload of the result of job ${job} is slow; ${effect}: ${advice}`);
   }
 
+  /** Is for a session that has ended. The work of those tasks is done, but may be lost. */
+  warnOfUndelivered(): void {
+    const count = [...this.#entries.values()].filter(({ report, revoked }) => !report.release && !revoked).length;
+    if (count === 0) return;
+    const warning = `the shutdown has ended with ${count} unconfirmed results, whose tasks may run again`;
+    this.post(["warn", `${warning}: on a slow link, lengthen the drain`]);
+  }
+
   /** Without a warning, the report's job would seem to hang in its task. */
   #warnOfReport(warning: string): void {
     if (now() < this.#nextReportWarning) return;
@@ -285,14 +295,10 @@ export class Outbox {
     entry.revoked = false;
   }
 
-  /** The large reports of revoked attempts. */
-  revokedAmong(reports: readonly Report[]): Entry[] {
-    return this.largeAmong(reports).filter((entry) => entry.revoked);
-  }
-
-  /** Returns a polling worker's message with releases in place of those reports. */
+  /** Returns a polling worker's message with releases in place of the large reports of revoked attempts. */
   withoutRevoked(work: WorkRequest): WorkRequest {
-    const revoked = new Map(this.revokedAmong(work.reports ?? []).map((entry) => [entry.report, entry]));
+    const entries = this.largeAmong(work.reports ?? []).filter((entry) => entry.revoked);
+    const revoked = new Map(entries.map((entry) => [entry.report, entry]));
     if (revoked.size === 0) return work;
     for (const entry of revoked.values()) this.#giveUp(entry);
     return { ...work, reports: work.reports!.map((report) => revoked.get(report)?.report ?? report) };

@@ -373,6 +373,10 @@ export class Session {
     else this.post(["lingering", kept.map((lease) => lease.ticket)]);
   }
 
+  get isDraining(): boolean {
+    return this.#draining;
+  }
+
   #leave(): void {
     this.leaving = true;
     this.#wake();

@@ -13,6 +13,7 @@ const nodes = new Nodes(setup.target, setup.target.workerToken);
 const session = new Session(setup, nodes, post);
 
 function end(error?: unknown): never {
+  if (!error) session.outbox.warnOfUndelivered();
   const { code, message } = asFanfoldError(error);
   post(error ? ["ended", { code, message }] : ["ended"]);
   process.exit(); // it ends only this thread
