@@ -110,42 +110,31 @@ for (const [name, size, losesPoll, seconds, tries] of [
   });
 }
 
-for (const [proxied, secondsSinceLoss, expected] of [
-  [true, 29, [1000, 1000, 1000, 5000, 1000]],
-  [true, 31, [5000, 2000, 2000, 2000, 5000]],
-  [false, 0, [5000, 2000, 2000, 2000, 5000]],
+for (const [situation, proxied, previousTook, secondsSinceLoss, isHurried] of [
+  ["while a proxy may choose a frozen node", true, 100, 29, true],
+  ["long after a lost poll", true, 100, 31, false],
+  ["without a proxy", false, 100, 0, false],
+  ["on a slow link", true, 3000, 0, false],
+  ["on a link of unknown speed", true, undefined, 0, false],
 ]) {
-  const route = proxied ? "through a proxy" : "to a node";
-  test(`a chunk ${route} first gets ${expected[0]} ms, ${secondsSinceLoss} s after a lost poll`, async (t) => {
+  test(`a chunk begins with ${isHurried ? "short tries" : "a long try"} ${situation}`, async (t) => {
     const { session: { nodes }, pass } = sessionWith(t, []);
     const timeouts = [];
     nodes.backOff = async () => {};
     nodes.post = async (_, method, body, timeout) => {
       if (method === "ClusterStatus") return Buffer.from(JSON.stringify({ proxied }));
-      if (timeouts.push(timeout) < expected.length) throw new Error("no response");
+      if (timeouts.push(timeout) < 5) throw new Error("no response");
     };
     await nodes.survey(nodes.pick(), 0);
+    const previous = () => new Promise((resolve) => setTimeout(resolve, previousTook));
+    if (previousTook) void nodes.uplink.measure(250_000, 5000, previous);
+    await pass(4);
     nodes.uplink.silent(100);
     await pass(secondsSinceLoss);
     await upload(nodes, "1".repeat(100_000), true, () => Infinity);
-    assert.deepEqual(timeouts, expected);
+    assert.deepEqual(timeouts, isHurried ? [1000, 1000, 1000, 2000, 5000] : [5000, 2000, 2000, 2000, 5000]);
   });
 }
-
-test("a chunk gets the usual time if the previous one has needed it", async (t) => {
-  const { session: { nodes }, pass } = sessionWith(t, []);
-  const timeouts = [];
-  nodes.mayHitFrozenNode = () => true;
-  nodes.backOff = async () => {};
-  nodes.post = async (_node, _method, _body, timeout) => {
-    timeouts.push(timeout);
-    await new Promise((resolve) => setTimeout(resolve, Math.min(timeout, 3000)));
-    if (timeout < 3000) throw new Error("no response");
-  };
-  void upload(nodes, "1".repeat(700_000), true, () => Infinity);
-  await pass(15);
-  assert.deepEqual(timeouts, [1000, 1000, 1000, 5000, 5000, 5000]);
-});
 
 test("in a drain, a large report gets three tries on all links together", async (t) => {
   const { session, pass, message, background } = sessionWith(t, [100_000]);

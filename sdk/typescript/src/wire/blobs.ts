@@ -4,14 +4,8 @@ import { FanfoldError } from "../errors";
 import { maxInline } from "../values";
 import { envelope, messagesOf } from "./connect";
 import { PutChunkRequest, ReadValueRequest, ReadValueResponse, type Value } from "./messages";
-import { type Nodes, tryTimeout } from "./nodes";
-import { shortTry } from "./uplink";
-
-/**
- * The timeout of a result's chunk in the given try, from 0, while a proxy may choose a frozen node. If every chunk
- * began with a long try, the task could time out. Every fourth is long, in case the link is only slow.
- */
-const hurriedTimeout = (tries: number): number => (tries % 4 === 3 ? tryTimeout(0) : shortTry);
+import type { Nodes } from "./nodes";
+import { shortTries, shortTry } from "./uplink";
 
 export async function upload(
   nodes: Nodes,
@@ -33,7 +27,9 @@ export async function upload(
         nodes.post(node, "PutChunk", request, limit, false, abandoned);
       // A rejected result fails a job whose work is done. The caller can submit an input again.
       if (!result) return put(timeout);
-      const usual = nodes.mayHitFrozenNode(node) && !nodes.uplink.neededTime ? hurriedTimeout(tries) : timeout;
+      // If every chunk began with a long try at a frozen node, the task could time out.
+      const isHurried = tries < shortTries && nodes.uplink.isFast && nodes.mayHitFrozenNode(node);
+      const usual = isHurried ? shortTry : timeout;
       return nodes.bodyLimit.confirm(request.length, () => nodes.uplink.measure(request.length, usual, put));
     };
     await nodes.retry(deadline(), false, attempt, onRetry);

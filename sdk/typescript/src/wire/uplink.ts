@@ -8,10 +8,13 @@
 // should have passed.
 import { randomBytes } from "node:crypto";
 import { now } from "../duration";
+import { maxInline } from "../values";
 
 export const largeRequest = 32 << 10;
 /** The timeout of a try that may reach a frozen node, and is repeated at once. */
 export const shortTry = 1000;
+/** So many of those hardly fail in a row, unless the link is too slow for them. */
+export const shortTries = 3;
 const slowAfter = 10_000; // outlasts a failover
 const slowAfterTimeouts = 8; // a proxy hardly chooses one frozen node so often in a row
 const maxAllowance = 120_000; // a node waits no longer for the body of a request
@@ -36,8 +39,8 @@ type Send<T> = (timeout: number, abandoned?: AbortSignal) => Promise<T>;
 
 /** What a worker has learned about the time that its large requests need. */
 export class Uplink {
-  /** The latest large request that passed would have missed a short try. */
-  neededTime = false;
+  /** At the speed of the latest large request that passed, a short try is enough for a chunk. */
+  isFast = false;
   /** In a row. */
   #timeouts = 0;
   /** When the first of them began. */
@@ -67,6 +70,7 @@ export class Uplink {
     try {
       const response = await (timeout < slowAfter ? send(timeout) : this.#sendLong(size, timeout, send));
       this.#noteAnswer(size, began);
+      this.isFast = (now() - began) * Math.max(maxInline / size, 1) < shortTry;
       return response;
     } catch (error) {
       const timedOut = now() - began > timeout * 0.99; // a timer can fire a little early
@@ -187,7 +191,6 @@ export class Uplink {
   #noteAnswer(size: number, began: number): void {
     const took = now() - began;
     const projected = this.#project(size, took);
-    this.neededTime = projected >= shortTry;
     if (projected < slowTry) {
       this.#endAllowance();
     } else if (this.#timeouts > 0 && size < this.#stalledSize / 2) {

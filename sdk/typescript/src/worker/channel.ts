@@ -8,7 +8,7 @@ import {
 } from "../wire/messages";
 import { abandon, type Nodes, type Route, service } from "../wire/nodes";
 import { Stream } from "../wire/stream";
-import { shortTry } from "../wire/uplink";
+import { shortTries, shortTry } from "../wire/uplink";
 import type { BackgroundUpload } from "./background-upload";
 import type { Entry } from "./outbox";
 import type { Session } from "./session";
@@ -23,8 +23,6 @@ const tooSlow = new Error("the reports need more time than a message has");
 const isTooSlow = (error: unknown): boolean => error instanceof Error && error.cause === tooSlow;
 /** The timeouts of the repeats of a large message, which the proxy may send to another node. */
 const largeRepeats = [1000, 1000, 1000, 2000, 1000, 1000, 1000];
-/** A large message gets more only against a frozen node, and not in a drain: on a slow link, they waste most of it. */
-const shortTries = 3;
 /** In bytes per millisecond. A small message's short try outlasts it, or the repeats would fill such a link. */
 const slowestLink = 10;
 
@@ -172,6 +170,7 @@ export class PollChannel implements Channel {
   /** Whether a message with those large reports should get no more short tries. */
   #isFutile(entries: Entry[]): boolean {
     const { nodes: { uplink }, isDraining } = this.session;
+    // More tries help against a frozen node. But on a slow link, they would waste most of a drain.
     const limit = uplink.suspectsNode && !isDraining ? 1 + largeRepeats.length : shortTries;
     const isOver = entries.some(({ revoked, timeouts = 0 }) => revoked === true || timeouts >= limit);
     return isOver || this.background.beside.isLinkFull || uplink.isStalled;
