@@ -48,8 +48,8 @@ func hasLargePart(m *apiv1.WorkRequest) bool {
 	return hasOne && !m.Goodbye
 }
 
-// needsMoreTries reports whether a large message that began at that time gets more than shortTries. They
-// help against a frozen node. But on a slow link, they would waste most of a drain.
+// needsMoreTries reports whether a large message that began at that time gets more than shortTries.
+// They help against a frozen node. But on a slow link, they would waste most of a drain.
 func (s *session) needsMoreTries(began time.Time) bool {
 	return s.worker.client.router.SuspectsNode(began) && !s.isStopping()
 }
@@ -172,7 +172,8 @@ type uploadAnswer struct {
 	took     time.Duration
 }
 
-// upload returns the first answer to the patient request or a duplicate, or the patient request's error.
+// upload returns the first answer to the patient request or a duplicate, or the patient request's
+// error. The other requests continue until the caller ends ctx.
 func (s *session) upload(ctx context.Context, m *apiv1.WorkRequest, interval time.Duration) (uploadAnswer, error) {
 	answered, failed := make(chan uploadAnswer), make(chan error, 1)
 	send := func(limit time.Duration) error {

@@ -251,7 +251,7 @@ func (d *shutdown) leave() {
 	d.finish()
 }
 
-// warnOfUndelivered is for a session that has ended. The work of those tasks is done, but may be lost.
+// warnOfUndelivered is for a session that has ended. The tasks' work is done, but may be lost.
 func (s *session) warnOfUndelivered() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

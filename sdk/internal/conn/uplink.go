@@ -54,8 +54,8 @@ func (r *Router) IsUplinkSlow() bool {
 // IsTooSlowFor reports whether IsUplinkSlow concerns a message of that size.
 func (r *Router) IsTooSlowFor(size int) bool { return size >= largeRequest && r.IsUplinkSlow() }
 
-// SuspectsNode reports whether a small request has timed out since that time. A slow link lets those
-// pass, and a frozen node does not.
+// SuspectsNode reports whether a small request has timed out since that time. A slow link lets
+// those pass, and a frozen node does not.
 func (r *Router) SuspectsNode(since time.Time) bool {
 	r.uplink.mu.Lock()
 	defer r.uplink.mu.Unlock()

@@ -1,5 +1,5 @@
-// The two ways in which a session talks to the leader. Neither closes a connection on suspicion,
-// because the leader would take that for the death of the process.
+// The two ways in which a session talks to the leader. Neither closes a stream or a poll on
+// suspicion, because the leader would take that for the death of the process.
 import { now } from "../duration";
 import { isOverBodyLimit } from "../wire/body-limit";
 import { asFanfoldError, readBody } from "../wire/connect";
