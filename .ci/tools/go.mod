@@ -11,7 +11,7 @@ tool (
 
 require (
 	github.com/bufbuild/protocompile v0.14.1
-	github.com/planetscale/vtprotobuf v0.6.1
+	github.com/planetscale/vtprotobuf v0.6.2
 	golang.org/x/tools v0.54.0
 	google.golang.org/protobuf v1.36.12
 )
