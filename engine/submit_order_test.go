@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
 func withOneKey(jobs []*fsmpb.SubmitJob) (all []Submission) {
@@ -27,9 +27,8 @@ func (w *world) submitInOrder(all []Submission) []fsm.Answer {
 }
 
 func TestSubmitInOrder_NothingOvertakesADeferredJob(t *testing.T) {
-	defer func(before int) { kernel.EntryCost = before }(kernel.EntryCost)
 	synctest.Test(t, func(t *testing.T) {
-		kernel.EntryCost = 1 // an entry applies only its first command
+		fsmtest.SetEntryBudget(t, 1) // an entry applies only its first command
 		w := newWorld(t, Config{EntryCommands: 4})
 		w.upgrade()
 		var applied, want []string

@@ -49,7 +49,7 @@ func TestVersionGates_AreNamedInOnePlace(t *testing.T) {
 	root, _ := filepath.Glob("*.go")
 	features, _ := filepath.Glob("*/*.go")
 	internal, _ := filepath.Glob("internal/*/*.go")
-	exempt := []string{"kernel/compat.go", "internal/meta/version.go"}
+	exempt := []string{"internal/meta/version.go"}
 	for _, name := range slices.Concat(root, features, internal) {
 		if slices.Contains(exempt, filepath.ToSlash(name)) || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
 			continue

@@ -41,7 +41,7 @@
 //
 // A new feature is a package under internal. Like those of every feature, its functions take a
 // *txn.Tx. It adds a line to each of the three lists that it needs, and its key tags and timer
-// kinds to package record. A compat.go holds released names that no other code uses.
+// kinds to package record.
 //
 // There are three kinds of failure. A [Refusal] rejects a command, identically on every replica. A
 // fault of this node, such as a damaged disk, is an error from Apply, and the process must stop. A

@@ -314,7 +314,7 @@ const (
 	TaskStarted = record.TaskStarted
 	TaskSuccess = record.TaskSuccess
 
-	VersionZones = schedules.VersionZones
+	VersionZones = meta.VersionZones
 
 	LogTextMax = tasklog.LogTextMax
 	LogTaskMax = tasklog.LogTaskMax

@@ -11,6 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/samples"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -24,17 +26,17 @@ func TestRandomCommands(t *testing.T) { randomCommands(t) }
 // TestRandomCommands_SmallBudget uses a work budget so small that nearly every entry defers work to
 // the next.
 func TestRandomCommands_SmallBudget(t *testing.T) {
-	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
-	kernel.EntryCost = 25
+	defer func(was int) { txn.EntryBudget = was }(txn.EntryBudget)
+	txn.EntryBudget = 25
 	randomCommands(t, kernel.FinishUpgrade(meta.Version))
 }
 
 // TestRandomCommands_StartedFirst runs with the usual work budget and with a small one.
 func TestRandomCommands_StartedFirst(t *testing.T) {
 	testrun.Slow(t)
-	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
-	for _, cost := range []int{kernel.EntryCost, 25} {
-		kernel.EntryCost = cost
+	defer func(was int) { txn.EntryBudget = was }(txn.EntryBudget)
+	for _, cost := range []int{txn.EntryBudget, 25} {
+		txn.EntryBudget = cost
 		randomCommands(t, kernel.FinishUpgrade(meta.Version), setOrder(true))
 	}
 }
@@ -110,11 +112,11 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 // TestRandomCommands_Stretches concentrates on lease ranges: map items that are granted and
 // reported together.
 func TestRandomCommands_Stretches(t *testing.T) {
-	defer func(was uint32) { kernel.StretchPart = was }(kernel.StretchPart)
-	kernel.StretchPart = 1
+	defer func(was uint32) { worker.RangesPerPrefetch = was }(worker.RangesPerPrefetch)
+	worker.RangesPerPrefetch = 1
 	t.Run("", randomLeaseRanges)
-	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
-	kernel.EntryCost = 60 // entries run out of budget in the middle of their work
+	defer func(was int) { txn.EntryBudget = was }(txn.EntryBudget)
+	txn.EntryBudget = 60 // entries run out of budget in the middle of their work
 	t.Run("small budget", randomLeaseRanges)
 }
 

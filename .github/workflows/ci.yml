@@ -22,7 +22,7 @@ jobs:
       matrix:
         steps: # each line is a job, and together they are all of .ci/run
           - programs demo test full stray parallel
-          - format lines workflows tidy tools generated vet durablevet staticcheck forwarders binary inject alerts systemd
+          - format lines workflows tidy tools generated vet durablevet staticcheck binary inject alerts systemd
           - python typescript ruby eslint conformance postgres
           - proxies smoke application webservice
           - race

@@ -14,7 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // fullStore is a node with a few failed and retrying jobs among many successful ones.
@@ -26,7 +25,7 @@ type fullStore struct {
 func newFullStore(t *testing.T, jobs int) fullStore {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
-	h.Apply(kernel.FinishUpgrade(fsm.Version))
+	h.Apply(fsm.FinishUpgrade(fsm.Version))
 	h.Apply(fsmtest.OpenWorker("w", 8, "a"))
 	g := fsmtest.Build(t, "flow", func(b *dag.Builder) {
 		b.Output(b.Task("s", dag.Step{Task: "a", Input: dag.Input()}))

@@ -21,7 +21,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // node is one whose state has a job that waits.
@@ -76,7 +75,7 @@ func newNode(t *testing.T) node {
 func scrapeHeld(t *testing.T) string {
 	h := fsmtest.NewHarness(t)
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Task("f", dag.Step{Task: "f", Input: dag.Input()})) })
-	grants := h.Apply(kernel.FinishUpgrade(fsm.VersionHolds), fsmtest.OpenWorker("w", 1, "f"), fsmtest.Submit("j", g, "1")).Grants
+	grants := h.Apply(fsm.FinishUpgrade(fsm.VersionHolds), fsmtest.OpenWorker("w", 1, "f"), fsmtest.Submit("j", g, "1")).Grants
 	hold := fsmtest.Failure(grants[0], "panic: a secret", false)
 	hold.GetFailTask().HeldAt = 1
 	h.Apply(hold)

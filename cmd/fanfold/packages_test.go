@@ -10,6 +10,19 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
+const modulePrefix = "github.com/fanfold/fanfold/"
+
+// applicationPackages are the packages that applications import.
+var applicationPackages = []string{
+	"sdk", "sdk/data", "sdk/data/parquet", "sdk/data/s3", "sdk/durable", "sdk/embedded",
+	"sdk/otel", "sdk/outbox", "sdk/sdktest", "sdk/webhook",
+}
+
+// supportedPackages adds graphs, the generated API, whose stubs sdk.Client.Call passes to users,
+// and the analyzer that linters load.
+var supportedPackages = append(
+	[]string{"dag", "sdk/api/v1", "sdk/api/v1/apiv1connect", "sdk/durablevet"}, applicationPackages...)
+
 // packageLabels classifies the packages that are not supported. The first directory that is or
 // contains a package decides.
 var packageLabels = []struct {

@@ -119,7 +119,7 @@ func numbersOf(t *testing.T, dir string) map[string]int64 {
 	fset := token.NewFileSet()
 	var parsed []*ast.File
 	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") || filepath.Base(name) == "compat.go" {
+		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		f, err := parser.ParseFile(fset, name, nil, 0)

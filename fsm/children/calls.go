@@ -14,11 +14,6 @@ import (
 // The calls of a durable function are child jobs too. Package journal decides when they start and
 // takes their outcomes; these methods give it the rules that all children share.
 
-// NewCallID returns an ID for the child job of a call.
-//
-// Deprecated: Use ChildID, whose result survives a restore.
-func NewCallID(t *txn.Tx, j *job.Job, at record.TaskRef) record.JobID { return newID(t, j, at) }
-
 // CreateCall creates the child job of a call, with the options o.
 func CreateCall(
 	t *txn.Tx, j *job.Job, at record.TaskRef, id record.JobID, graph, input []byte, o *fsmpb.JobOptions,

@@ -28,12 +28,17 @@ type Load struct {
 	Mixed   bool // Do tolerates rejections, because commands of several scenarios interfere
 }
 
-// NewLoad returns a Load at the latest cluster version. It lowers kernel.EntryCost until the test
-// ends.
+// SetEntryBudget changes how much work a log entry may do, until the test ends.
+func SetEntryBudget(t testing.TB, budget int) {
+	was := txn.EntryBudget
+	txn.EntryBudget = budget
+	t.Cleanup(func() { txn.EntryBudget = was })
+}
+
+// NewLoad returns a Load at the latest cluster version. It lowers the budget of an entry until the
+// test ends.
 func NewLoad(t *testing.T) *Load {
-	was := kernel.EntryCost
-	kernel.EntryCost = testCost
-	t.Cleanup(func() { kernel.EntryCost = was })
+	SetEntryBudget(t, testCost)
 	l := &Load{Harness: NewHarness(t), Measure: meter.Work.Micros}
 	l.M.Opts.CheckInvariants = false // they would dominate the run time; Judge checks them
 	l.Apply(kernel.FinishUpgrade(meta.Version))

@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -316,7 +315,7 @@ func (w *fixture) checkCost() {
 
 func newFixture(t *testing.T) *fixture {
 	w := &fixture{Load: fsmtest.NewLoad(t)}
-	kernel.EntryCost = scenarioBudget
+	txn.EntryBudget = scenarioBudget
 	w.Measure = charged
 	return w
 }

@@ -31,7 +31,6 @@
 // Data types have methods; behavior is functions that take a *txn.Tx. A job.Job can encode itself
 // and answer questions about itself, but workflow.StepDone(t, j, i) advances it, so every call
 // shows which layer it enters. The packages from payload to quarantine have no state of their own.
-// compat.go forwards this package's released names to the internal packages.
 //
 // # The life of a task
 //

@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // With a deep backlog, each fairness key gets slots in proportion to its weight, regardless of
@@ -47,8 +46,8 @@ func TestPartitions_ShareByWeight(t *testing.T) {
 // A submission with a new fairness key is rejected at the maximum number of keys, and accepted once
 // there is room.
 func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
-	defer func(n int) { kernel.PartitionsMax = n }(kernel.PartitionsMax)
-	kernel.PartitionsMax = 2
+	defer func(n int) { dispatch.MaxPartitions = n }(dispatch.MaxPartitions)
+	dispatch.MaxPartitions = 2
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Partitioned(t, "a", "x", dag.Options{}),
 		fsmtest.Partitioned(t, "b", "y", dag.Options{}), fsmtest.Partitioned(t, "c", "z", dag.Options{}),

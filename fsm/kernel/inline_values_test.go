@@ -179,10 +179,6 @@ func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 	}{{1, job.MaxInlineResult, true}, {1, job.MaxInlineResult + 1, true}, {2, 10, true}} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), `1`))
-		if running := h.M.Running([]record.JobID{fsmtest.JobID("b"), fsmtest.JobID("a")}); running[0] != "" ||
-			running[1] != "default" {
-			t.Errorf("jobs that run: %q", running)
-		}
 		r := h.Apply(fsmtest.OpenWorker("w", 1, "t"))
 		for range c.steps {
 			r = h.Apply(fsmtest.Complete(r.Grants[0], sized(c.out)))
@@ -193,9 +189,6 @@ func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 		}
 		if f.Job != fsmtest.JobID("a") || f.State != record.JobSuccess || f.Namespace != "default" {
 			t.Errorf("%+v", f)
-		}
-		if running := h.M.Running([]record.JobID{fsmtest.JobID("a")}); running[0] != "" {
-			t.Errorf("a job that has ended runs in %q", running)
 		}
 	}
 }

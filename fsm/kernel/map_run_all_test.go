@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -116,8 +117,8 @@ func TestRunAll_AReplicaMayRestartAnywhere(t *testing.T) {
 // If a job's failure is deferred to the next entry, a RunAll map that finishes meanwhile must not
 // replace its cause. Otherwise a retry would not know which item of the other map to run again.
 func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
-	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
-	kernel.EntryCost = 100
+	defer func(n int) { txn.EntryBudget = n }(txn.EntryBudget)
+	txn.EntryBudget = 100
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 4, "t", "all"))
@@ -183,8 +184,8 @@ func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 		dead += len(cmds)
 		r = h.Apply(cmds...)
 	}
-	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
-	kernel.EntryCost = items / lease.DeadTasksPerCost
+	defer func(n int) { txn.EntryBudget = n }(txn.EntryBudget)
+	txn.EntryBudget = items / lease.DeadTasksPerCost
 	if r := h.Apply(fsmtest.Cancel(fsmtest.JobID("a")), fsmtest.Cancel(fsmtest.JobID("b"))); dead != 2*items ||
 		r.Answers[0].Again || !r.Answers[1].Again {
 		t.Errorf("%d items are dead; the answers are %+v", dead, r.Answers)
@@ -214,8 +215,8 @@ func TestRunAll_AnOldClusterRefusesIt(t *testing.T) {
 
 // A RunAll map stops at the maximum number of failed items. A retry runs all that remain.
 func TestRunAll_StopsWhenTooManyFail(t *testing.T) {
-	defer func(n uint64) { kernel.FailedItemsMax = n }(kernel.FailedItemsMax)
-	kernel.FailedItemsMax = 3
+	defer func(n uint64) { workflow.MaxFailedItems = n }(workflow.MaxFailedItems)
+	workflow.MaxFailedItems = 3
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 2, "t", "sum"))

@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -76,8 +76,8 @@ func TestMatch_DispatchAgreesWithTheNaiveModel(t *testing.T) {
 	testrun.CheckN(t, testrun.Sized(5, 20), func(rt *rapid.T) {
 		d := &lockstep{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
-		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)
-		kernel.IndexedClasses = rapid.SampledFrom([]int{0, 3, kernel.IndexedClasses}).Draw(rt, "classes without an index")
+		defer func(was int) { dispatch.IndexThreshold = was }(dispatch.IndexThreshold)
+		dispatch.IndexThreshold = rapid.SampledFrom([]int{0, 3, dispatch.IndexThreshold}).Draw(rt, "classes without an index")
 		for _, name := range []string{"a", "b"} {
 			d.m.queues = append(d.m.queues, &naiveQueue{
 				name: name, ageing: 1000, weights: make(map[string]uint64), tags: make(map[string]uint64),

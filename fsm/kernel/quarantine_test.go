@@ -523,7 +523,7 @@ func TestQuarantine_ReadersNeverSeeTheRollback(t *testing.T) {
 				}
 				_ = v.Close()
 				b.M.Tokens()
-				b.M.Running([]record.JobID{fsmtest.JobID("0")})
+				_, _ = b.M.Peek([]record.JobID{fsmtest.JobID("0")}, 0)
 			}
 		})
 	}

@@ -27,22 +27,6 @@ func (m *Machine) JobHead(id record.JobID) (namespace string, s record.JobState,
 	return m.reads.JobHead(id)
 }
 
-// Running returns, for each ID, the job's namespace if the job is cached and unfinished, and
-// otherwise "", which means unknown. It neither reads the store nor commits the write buffer.
-//
-// Deprecated: Use Peek.
-func (m *Machine) Running(ids []record.JobID) (namespaces []string) {
-	namespaces = make([]string, len(ids))
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	for i, id := range ids {
-		if j := m.Jobs[id]; j != nil && !j.State.Ended() && m.broken == nil {
-			namespaces[i] = j.Namespace
-		}
-	}
-	return namespaces
-}
-
 // Submitted reports, for each submission, whether an applied submission has the same job ID or
 // idempotency key. It does not commit the write buffer.
 func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
@@ -66,15 +50,6 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 		known[i] = known[i] || (c.Key != "" && get(record.KeyUserKey(submit.KeyHash(c.Namespace, c.Key))) != nil)
 	}
 	return known, nil
-}
-
-// MayRetryAlone returns the refusal that RetryJob would give for a child job that only its parent
-// may retry, or nil. It reads only from d.
-//
-// Deprecated: Use View.MayRetry.
-func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
-	a := manage.StoredAncestry{Reader: d, Graphs: &m.Graphs, Version: m.Version()}
-	return manage.MayRetryChild(a, a.Job(j.ID))
 }
 
 // Ancestry returns a reader of the families of jobs.

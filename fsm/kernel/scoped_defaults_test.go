@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
@@ -173,8 +174,8 @@ func TestDefaults_ChangesAreAudited(t *testing.T) {
 }
 
 func TestNames_OneNamespaceLeavesRoomForTheOthers(t *testing.T) {
-	defer func(n int) { kernel.NamesMax = n }(kernel.NamesMax)
-	kernel.NamesMax = 100
+	defer func(n int) { dispatch.MaxNames = n }(dispatch.MaxNames)
+	dispatch.MaxNames = 100
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(5))
 	next := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -58,8 +59,8 @@ func TestSubmitJob_AnotherBlobUnderTheSameIdIsAConflict(t *testing.T) {
 }
 
 func TestNames_AreBounded(t *testing.T) {
-	defer func(n int) { kernel.NamesMax = n }(kernel.NamesMax)
-	kernel.NamesMax = 3
+	defer func(n int) { dispatch.MaxNames = n }(dispatch.MaxNames)
+	dispatch.MaxNames = 3
 	h := &fsmtest.Harness{T: t, Fs: vfs.NewMem(), Now: 1_000_000, Hash: make(map[uint64]string)}
 	h.M = h.Open(h.Fs, "state")
 	defer h.M.Close()

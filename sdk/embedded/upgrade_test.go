@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 )
@@ -49,7 +48,7 @@ func directoryAfter(t *testing.T, commands ...*fsmpb.Command) string {
 
 func TestFunction_WaitsForTheUpgradeThatItsCallNeeds(t *testing.T) {
 	t.Parallel()
-	dir := directoryAfter(t, kernel.FinishUpgrade(8))
+	dir := directoryAfter(t, fsm.FinishUpgrade(8))
 	undo := sdk.NewTask("undo", func(context.Context, sdk.Undo[int, int]) (int, error) { return 0, nil })
 	pair := sdk.WithUndo(sdk.NewTask("do", func(_ context.Context, n int) (int, error) { return n + 1, nil }), undo)
 	saga := durable.Define("saga", func(ctx context.Context, n int) (int, error) {

@@ -13,7 +13,6 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 type node struct {
@@ -25,7 +24,7 @@ func newNode(t *testing.T) *node {
 	n := &node{Harness: fsmtest.NewHarness(t), Recorder: Recorder{Store: New()}}
 	n.M.Opts.CheckInvariants = false
 	n.Follow(n.M, 0)
-	n.Apply(kernel.FinishUpgrade(fsm.Version))
+	n.Apply(fsm.FinishUpgrade(fsm.Version))
 	return n
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // world drives a machine, and keeps its own record of what each job must be doing.
@@ -38,7 +37,7 @@ type job struct {
 func newWorld(t *testing.T) *world {
 	w := &world{Harness: fsmtest.NewHarness(t), byID: map[fsm.JobID]*job{}}
 	w.M.Opts.CheckInvariants = false
-	w.Apply(kernel.FinishUpgrade(fsm.Version))
+	w.Apply(fsm.FinishUpgrade(fsm.Version))
 	return w
 }
 

@@ -11,7 +11,7 @@ import (
 
 // IndexThreshold is the number of classes above which a queue gets a classIndex. Below it, visiting
 // every class is faster than keeping them sorted.
-var IndexThreshold = new(16) // a variable for tests
+var IndexThreshold = 16 // a variable for tests
 
 // classIndex sorts the classes of a queue by their first tasks, so that a dispatch among thousands
 // of task types visits only a few. It only nominates candidates: choosePlain and chooseFair apply
@@ -77,7 +77,7 @@ func (x *classIndex) add(d *Dispatcher, c *class) {
 
 // indexOf returns the up-to-date index of a queue, or nil if the queue has few classes.
 func (d *Dispatcher) indexOf(q *Queue) *classIndex {
-	if len(q.classes) <= *IndexThreshold {
+	if len(q.classes) <= IndexThreshold {
 		return nil
 	}
 	x := q.index

@@ -5,7 +5,7 @@ import "github.com/fanfold/fanfold/fsm/record"
 // MaxPartitions limits the fairness keys that have a waiting or leased task or a limiter, since all
 // are in memory. At the limit, submissions that need another are rejected; existing jobs still get
 // theirs.
-var MaxPartitions = new(1_000_000) // a variable for tests
+var MaxPartitions = 1_000_000 // a variable for tests
 
 // Partition is the state of one fairness key of a queue. It exists while the key has waiting or
 // leased tasks. Its ID is a sequence number, and is never reused.

@@ -4,7 +4,7 @@ import "github.com/fanfold/fanfold/fsm/internal/meta"
 
 // MaxNames limits the number of queues, and separately of task kinds, because all of them stay in
 // memory. A namespace with few names may exceed it a little; see FitReserve.
-var MaxNames = new(100_000) // a variable for tests
+var MaxNames = 100_000 // a variable for tests
 
 // nameReservePercent is the size of the reserve. With it, kind IDs must still fit into KindBits.
 const nameReservePercent = 30
@@ -31,12 +31,12 @@ func (c *NameCounts) add(namespace string) {
 // while it has no more names than it leaves free. So no namespace can use up the reserve, and the
 // one that has reached the limit gets none of it.
 func (c *NameCounts) FitReserve(namespace string, n int) bool {
-	free := *MaxNames + *MaxNames*nameReservePercent/100 - c.total - n
+	free := MaxNames + MaxNames*nameReservePercent/100 - c.total - n
 	return c.of[namespace]+n <= free
 }
 
 func (c *NameCounts) use(name string) meta.LimitUse {
-	return meta.LimitUse{Name: name, Used: uint64(c.total), Limit: uint64(*MaxNames), Namespace: c.largest}
+	return meta.LimitUse{Name: name, Used: uint64(c.total), Limit: uint64(MaxNames), Namespace: c.largest}
 }
 
 // LimitUses is the use of the dispatcher's cluster-wide limits.
@@ -47,7 +47,7 @@ func (d *Dispatcher) LimitUses() LimitUses {
 	return LimitUses{
 		d.names.KindCounts.use("task names"),
 		d.names.QueueCounts.use("queues"),
-		{Name: "fairness keys", Used: uint64(d.TrackedPartitions()), Limit: uint64(*MaxPartitions)},
+		{Name: "fairness keys", Used: uint64(d.TrackedPartitions()), Limit: uint64(MaxPartitions)},
 		{Name: "pinned versions", Used: uint64(d.names.PinCount()), Limit: MaxPinnedVersions},
 	}
 }

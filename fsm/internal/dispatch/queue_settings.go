@@ -157,12 +157,12 @@ const (
 )
 
 // GraceJobs and graceBytes are how far jobs in their grace period may exceed the limits.
-var GraceJobs = new(uint64(100_000)) // a variable for tests
+var GraceJobs = uint64(100_000) // a variable for tests
 
 // Overfull reports whether the usage n exceeds a limit by so much that the grace period does not
 // apply.
 func (k *Retention) Overfull(n *Usage) bool {
-	return k.exceedsBy(n, *GraceJobs, graceBytes)
+	return k.exceedsBy(n, GraceJobs, graceBytes)
 }
 
 // exceedsBy reports whether the jobs that are not set aside exceed a limit by more than a margin.

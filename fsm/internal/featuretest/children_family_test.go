@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -171,9 +172,9 @@ func TestChild_HasTheTimeoutOfItsStep(t *testing.T) {
 }
 
 func TestBind_ReachesChildrenAtAnyDepth(t *testing.T) {
-	cost := kernel.EntryCost
-	t.Cleanup(func() { kernel.EntryCost = cost })
-	kernel.EntryCost = 60 // so that binding takes several entries
+	cost := txn.EntryBudget
+	t.Cleanup(func() { txn.EntryBudget = cost })
+	txn.EntryBudget = 60 // so that binding takes several entries
 	d := newDriver(t, meta.Version)
 	inner := parent(t, dag.StepJob, plainGraph(t), dag.Options{}, false)
 	submit := fsmtest.Submit("a", parent(t, dag.StepJobs, inner, dag.Options{}, false), `[1,2,3,4,5,6]`)

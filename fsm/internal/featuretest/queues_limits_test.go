@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -69,8 +69,8 @@ func TestLimit_RateOfAnotherN(t *testing.T) {
 
 // Partitions that only a limit still tracks count toward the maximum number of partitions.
 func TestPartitions_OfLimitsAreBounded(t *testing.T) {
-	defer func(n int) { kernel.PartitionsMax = n }(kernel.PartitionsMax)
-	kernel.PartitionsMax = 3
+	defer func(n int) { dispatch.MaxPartitions = n }(dispatch.MaxPartitions)
+	dispatch.MaxPartitions = 3
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.SetLimitOf(&fsmpb.Limit{
 		Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: 60_000, PerPartition: true,

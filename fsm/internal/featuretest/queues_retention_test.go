@@ -7,7 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
@@ -48,10 +47,10 @@ func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
 	l.Replay(7)
 }
 
-// Even within the grace period, a queue keeps at most kernel.SparedJobs jobs beyond its limit.
+// Even within the grace period, a queue keeps at most dispatch.GraceJobs jobs beyond its limit.
 func TestRetention_TheGraceIsBounded(t *testing.T) {
-	defer func(was uint64) { kernel.SparedJobs = was }(kernel.SparedJobs)
-	kernel.SparedJobs = 20
+	defer func(was uint64) { dispatch.GraceJobs = was }(dispatch.GraceJobs)
+	dispatch.GraceJobs = 20
 	l := retaining(t, 50)
 	l.Wait(1)
 	if n := l.Ended(); n != 21 {

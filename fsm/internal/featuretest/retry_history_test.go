@@ -58,9 +58,9 @@ func TestRetry_KeepsSkippingAStepThatBeganBeforeItWasSkipped(t *testing.T) {
 // entryOverLimit applies commands in an entry that has reached its cost limit from the start.
 func (d *driver) entryOverLimit(commands ...*fsmpb.Command) {
 	d.T.Helper()
-	limit := *txn.EntryBudget
-	defer func() { *txn.EntryBudget = limit }()
-	*txn.EntryBudget = 0
+	limit := txn.EntryBudget
+	defer func() { txn.EntryBudget = limit }()
+	txn.EntryBudget = 0
 	d.entry(commands...)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -44,8 +45,8 @@ func TestSchedule_NamesTheJobThatHoldsItBack(t *testing.T) {
 // When an entry's budget is spent, a job's first step is deferred to the next entry. The job
 // already blocks its schedule.
 func TestSchedule_HeldBackByAJobThatIsAboutToBegin(t *testing.T) {
-	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
-	kernel.EntryCost = 10
+	defer func(n int) { txn.EntryBudget = n }(txn.EntryBudget)
+	txn.EntryBudget = 10
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	h.Apply(fsmtest.Every(t, "s", 2000, func(c *fsmpb.SetSchedule) {

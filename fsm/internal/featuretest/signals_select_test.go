@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -52,9 +53,9 @@ func TestSelect_ConsumesOneSignalInOrderOfArrival(t *testing.T) {
 }
 
 func TestSelect_KeepsOrderWhenTheBudgetIsSpent(t *testing.T) {
-	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
+	defer func(n int) { txn.EntryBudget = n }(txn.EntryBudget)
 	for cost := 6; cost < 60; cost += 3 {
-		kernel.EntryCost = cost
+		txn.EntryBudget = cost
 		s := newSignalScenario(t, meta.Version)
 		s.do(fsmtest.Submit("a", graph(t, false, "last", task("ask", input), await("add", after("ask")), await("remove", after("ask")),
 			raceStep("first", "", "@add", "@remove"), task("last", winner("first"))), `0`))

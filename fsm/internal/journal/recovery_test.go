@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -49,8 +49,8 @@ func TestRetry_CutsALongJournalOverSeveralEntriesAndKeepsTheOrder(t *testing.T) 
 	}
 	b.do(fsmtest.Failure(f.Grant, "no", true))
 
-	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
-	kernel.EntryCost = 40
+	defer func(was int) { txn.EntryBudget = was }(txn.EntryBudget)
+	txn.EntryBudget = 40
 	v, retry := b.M.View(), fsmtest.Retry(id)
 	retry.GetRetryJob().From, _ = v.JournalCut(id, "f:1")
 	v.Close()

@@ -57,7 +57,7 @@ func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed 
 }
 
 // cutBudget is the part of an entry's budget that one cut may use. It moves about 8 MB of signals.
-func cutBudget() int { return max(1, *txn.EntryBudget/4) }
+func cutBudget() int { return max(1, txn.EntryBudget/4) }
 
 // soleReceiver reports whether no other step of the job takes signals. Only then may a cut return
 // the consumed signals to the inbox over several log entries. The function itself cannot write

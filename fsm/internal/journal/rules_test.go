@@ -163,9 +163,9 @@ func TestChangeInput_IsRefusedWhileARetryKeepsTheJournal(t *testing.T) {
 }
 
 func TestKey_IsHeldUntilTheCallsOfASuccessfulFunctionAreCanceled(t *testing.T) {
-	budget := *txn.EntryBudget
-	*txn.EntryBudget = 300
-	t.Cleanup(func() { *txn.EntryBudget = budget })
+	budget := txn.EntryBudget
+	txn.EntryBudget = 300
+	t.Cleanup(func() { txn.EntryBudget = budget })
 	b := newBench(t)
 	key := &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_WAIT, SharedScope: "locks"}
 	b.do(fsmtest.Unique(fsmtest.Submit("a", single(t, "f", true), "1"), key), fsmtest.Unique(fsmtest.Submit("b", single(t, "t", false), "1"), key))

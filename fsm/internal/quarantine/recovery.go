@@ -159,7 +159,7 @@ func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
 // false, the caller still runs the command; otherwise a is its answer.
 func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.Answer, done bool) {
 	quarantined := quarantineFor(t, r)
-	t.Cost += *txn.EntryBudget / maxActionsPerEntry
+	t.Cost += txn.EntryBudget / maxActionsPerEntry
 	if !r.Skip {
 		return a, false
 	}
@@ -206,7 +206,7 @@ func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef
 // whether the caller should still fire it.
 func RecoverTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool) {
 	quarantined := quarantineFor(t, r)
-	t.Cost += *txn.EntryBudget / maxActionsPerEntry
+	t.Cost += txn.EntryBudget / maxActionsPerEntry
 	if !r.Skip {
 		return t.Get(timer.Key()) != nil // a quarantine may have removed it
 	}

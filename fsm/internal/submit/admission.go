@@ -25,11 +25,11 @@ func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal
 		return refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
 	case o.Priority > dag.MaxPriority:
 		return refusal.New(refusal.CodeInvalid, "a priority in a job's options is from 1 (first) to %d (last)", dag.MaxPriority)
-	case known >= *dispatch.MaxPartitions && (o.Partition != "" || usesPartitionBy(t, c)):
+	case known >= dispatch.MaxPartitions && (o.Partition != "" || usesPartitionBy(t, c)):
 		return refusal.New(refusal.CodeOverloaded, t.StoredText(
 			"%d partitions have waiting or running tasks or are counted by limits, and the limit is %d: try again later, or use a coarser key",
 			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"),
-			known, *dispatch.MaxPartitions)
+			known, dispatch.MaxPartitions)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 //
 // The budget and the costs below are part of an entry's effect: changing one needs a new cluster
 // version (meta/version.go).
-var EntryBudget = new(100_000) // a variable for tests
+var EntryBudget = 100_000 // a variable for tests
 
 const (
 	// StepCost is the cost of creating, starting, canceling or purging one step of a job: its
@@ -56,5 +56,5 @@ func (t *Tx) SpendSteps(j *job.Job) {
 // next entry.
 func (t *Tx) Spent() bool {
 	t.Op.countLookup(scanWeight)
-	return t.Cost >= *EntryBudget && t.Since(meta.VersionEntryCost)
+	return t.Cost >= EntryBudget && t.Since(meta.VersionEntryCost)
 }

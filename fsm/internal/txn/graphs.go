@@ -51,18 +51,18 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 		return n
 	}
 	reserve := m.State.Version >= meta.VersionNameReserve
-	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > *dispatch.MaxNames &&
+	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > dispatch.MaxNames &&
 		!(reserve && m.Names.QueueCounts.FitReserve(namespace, q)) {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
 			"the cluster has %d queues, the limit is %d: reuse queues instead of creating one for each job",
 			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"),
-			len(m.Names.Queues)-1, *dispatch.MaxNames)
+			len(m.Names.Queues)-1, dispatch.MaxNames)
 	}
-	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > *dispatch.MaxNames &&
+	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > dispatch.MaxNames &&
 		!(reserve && m.Names.KindCounts.FitReserve(namespace, k)) {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
 			"the cluster has %d task names, the limit is %d: do not put data into task names",
-			"the cluster knows %d names of tasks, and at most %d: a task's name must not hold data"), len(m.Names.Kinds)-1, *dispatch.MaxNames)
+			"the cluster knows %d names of tasks, and at most %d: a task's name must not hold data"), len(m.Names.Kinds)-1, dispatch.MaxNames)
 	}
 	return nil
 }

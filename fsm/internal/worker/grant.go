@@ -192,7 +192,7 @@ func deferRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, waitMS 
 // RangesPerPrefetch is the minimum number of lease ranges into which a session's prefetch allowance
 // is divided, so that a worker can report one range while it works on others. It is a variable for
 // tests.
-var RangesPerPrefetch = new(uint32(8))
+var RangesPerPrefetch = uint32(8)
 
 // grantRange leases consecutive items of the map at the head of a lane as one txn.LeaseRange, and
 // reports whether it did. Only prefetched items go into ranges. Items that fill a slot, or that
@@ -203,7 +203,7 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	}
 	step := head.Ref.Step
 	sp, group := &j.Plan.Steps[step], t.Group(j, step)
-	maxItems := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()),
+	maxItems := min(uint64(max(g.Prefetch/RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()),
 		group.Limit-group.Next, uint64(group.MaxParallel(sp)-group.Live), uint64(maxGrants-t.GrantCount()))
 	if maxItems < 2 || group.Left > 0 || !sp.AllowsRanges() {
 		return false

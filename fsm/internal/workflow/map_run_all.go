@@ -21,7 +21,7 @@ import (
 
 // MaxFailedItems is the number of dead items at which a RunAll map fails at once, because canceling
 // or retrying the map reads all their records. It is a variable for tests.
-var MaxFailedItems = new(uint64(100_000))
+var MaxFailedItems = uint64(100_000)
 
 const (
 	// maxFailureKinds is how many distinct errors a map counts separately.
@@ -41,7 +41,7 @@ func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmp
 		g.Failures = append(g.Failures, job.ItemError{Fingerprint: fingerprint, Shard: ref.Shard, N: 1})
 	}
 	RemoveLiveTask(t, j, ref, g)
-	if g.Dead-g.Discarded >= *MaxFailedItems {
+	if g.Dead-g.Discarded >= MaxFailedItems {
 		failMap(t, j, ref.Step, g)
 		return
 	}
