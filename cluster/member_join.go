@@ -60,8 +60,8 @@ func (n *Node) registerAddress(ctx context.Context, i *instance, through string)
 
 // callAddNode calls AddNode on a node, which forwards it to the leader. A rejection is permanent.
 func (n *Node) callAddNode(ctx context.Context, through, raftAddress, apiAddress, clusterID string) (string, error) {
-	answer, err := n.client(through).AddNode(ctx, connect.NewRequest(&apiv1.AddNodeRequest{
-		Id: n.cfg.NodeID, RaftAddress: raftAddress, ApiAddress: apiAddress, ClusterId: clusterID}))
+	answer, err := n.client(through).AddNode(ctx, &apiv1.AddNodeRequest{
+		Id: n.cfg.NodeID, RaftAddress: raftAddress, ApiAddress: apiAddress, ClusterId: clusterID})
 	switch connect.CodeOf(err) {
 	case connect.CodeInvalidArgument, connect.CodeAlreadyExists, connect.CodeFailedPrecondition:
 		return "", &errJoin{err}
@@ -69,5 +69,5 @@ func (n *Node) callAddNode(ctx context.Context, through, raftAddress, apiAddress
 	if err != nil {
 		return "", err
 	}
-	return answer.Msg.ClusterId, nil
+	return answer.ClusterId, nil
 }

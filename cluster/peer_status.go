@@ -222,16 +222,15 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	defer cancel()
 	asked, wall := time.Now(), n.cfg.Now()
 	written := n.written()
-	request := connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true})
-	request.Header().Set(pollHeader, "1")
-	response, err := n.client(apiAddress).ClusterStatus(ctx, request)
+	ctx, call := connect.NewClientContext(ctx)
+	call.RequestHeader().Set(pollHeader, "1")
+	s, err := n.client(apiAddress).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	if connect.CodeOf(err) == connect.CodeUnauthenticated { // possibly a node of another cluster
 		n.http.CloseIdleConnections()
 	}
 	if err != nil {
 		return peerStatus{}, err
 	}
-	s := response.Msg
 	id := n.memberAtAPI(apiAddress)
 	ours, theirs := n.ClusterID(), s.GetClusterId()
 	foreign := ours != "" && theirs != "" && ours != theirs
@@ -258,7 +257,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 		peer.disk.Sample = &diskspace.Sample{Free: d.GetFreeBytes(), Reserve: d.GetReservedBytes(), Written: written}
 	}
 	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
-	peer.checksForwarded = response.Header().Get(tokenprobe.ChecksHeader) != ""
+	peer.checksForwarded = call.ResponseHeader().Get(tokenprobe.ChecksHeader) != ""
 	peer.roundTrip = peer.at.Sub(asked)
 	peer.time = peerTimeOf(s, peer.roundTrip)
 	if s.GetNowMs() != 0 {
@@ -281,11 +280,11 @@ func (n *Node) fetchMemberStatus(ctx context.Context, s raft.Server) (peerStatus
 func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	response, err := n.client(apiAddress).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	if err != nil {
 		return nil, err
 	}
-	return response.Msg, nil
+	return response, nil
 }
 
 // quickStatusTimeout limits a status call that a request is waiting for.

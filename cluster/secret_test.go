@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/sdk/api/errorinfo"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -123,13 +122,13 @@ func (w *secretWorld) startAlone(change ...func(*Config)) {
 	config := trusting(w.t, w.file)
 	config.Certificates = []tls.Certificate{*operator.Current().Cert}
 	sum := sha256.Sum256([]byte(testToken))
-	request := connect.NewRequest(&apiv1.CreateTokenRequest{Name: "root", Role: "admin", Sha256: sum[:]})
+	request := &apiv1.CreateTokenRequest{Name: "root", Role: "admin", Sha256: sum[:]}
 	_, err = w.client("n1", certs.HTTP2, "", config).CreateToken(w.ctx, request)
 	mustSucceed(w.t, err)
 }
 
-func (w *secretWorld) status(c apiv1connect.FanfoldClient) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return c.ClusterStatus(w.ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+func (w *secretWorld) status(c apiv1connect.FanfoldClient) (*apiv1.ClusterStatusResponse, error) {
+	return c.ClusterStatus(w.ctx, &apiv1.ClusterStatusRequest{})
 }
 
 func TestSecret_DroppingOneFailsOnlyClientsWithItsCA(t *testing.T) {
@@ -188,7 +187,8 @@ func TestSecret_DroppingOneEndsStreamsButNoSession(t *testing.T) {
 		w.install(next, old)
 		client := w.client("n1", certs.HTTP2, testToken, trusting(t, next))
 		greet := func(session uint64) (welcome *apiv1.Welcome, ended chan error) {
-			stream := client.Work(w.ctx)
+			stream, err := client.Work(w.ctx)
+			mustSucceed(t, err)
 			queues := []*apiv1.QueueSlots{{Queue: "q", Slots: 1}}
 			hello := &apiv1.Hello{Session: session, Worker: "w", Queues: queues, TtlMs: 60_000}
 			hello.Kinds = []*apiv1.TaskKind{{Name: "t"}}
@@ -308,9 +308,10 @@ func TestSecret_TheStatusShowsAFileThatPreventsARestart(t *testing.T) {
 		client := w.client("n1", certs.HTTP2, testToken, trusting(t, good))
 		expect := func(when, want string) {
 			time.Sleep(2 * secret.ReloadInterval)
-			res, err := w.status(client)
+			ctx, call := connect.NewClientContext(w.ctx)
+			_, err := client.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 			mustSucceed(t, err)
-			if got := res.Header().Get(secret.FileHeader); got != want {
+			if got := call.ResponseHeader().Get(secret.FileHeader); got != want {
 				t.Errorf("%s: got %q, want %q", when, got, want)
 			}
 		}

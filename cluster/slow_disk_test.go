@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -27,7 +26,7 @@ func TestSlowDisk_ShowsInStatusLogAndMetrics(t *testing.T) {
 		appends := func(count int, each time.Duration) {
 			setHook(&hooks[leader.id].write, func([]*raft.Log) { time.Sleep(each) })
 			for range count {
-				if _, err := leader.client(leader.id+":2").HashState(w.ctx, connect.NewRequest(&apiv1.HashStateRequest{})); err != nil {
+				if _, err := leader.client(leader.id+":2").HashState(w.ctx, &apiv1.HashStateRequest{}); err != nil {
 					t.Fatal(err)
 				}
 			}

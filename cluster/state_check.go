@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/rotation"
@@ -164,11 +163,11 @@ func (n *Node) pollVoters(ctx context.Context, voters []raft.Server, own fsm.Has
 // peerHash returns a member's hash at index, or "" if the member does not provide it.
 func (n *Node) peerHash(ctx context.Context, s raft.Server, index uint64) string {
 	_, address := transport.SplitAddress(s.Address)
-	answer, err := n.client(address).NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: peerHashWait.Milliseconds()}))
-	if err != nil || answer.Msg.GetNodeId() != string(s.ID) {
+	answer, err := n.client(address).NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: peerHashWait.Milliseconds()})
+	if err != nil || answer.GetNodeId() != string(s.ID) {
 		return ""
 	}
-	return answer.Msg.GetHash()
+	return answer.GetHash()
 }
 
 // judgeHash records the outcome of one comparison.

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -158,12 +157,11 @@ func (n *Node) askIncidents(ctx context.Context, s raft.Server, own []fsm.Incide
 	var applied uint64
 	for pause := time.Duration(0); sleep(ctx.Done(), pause); pause = min(max(confirmPoll, pause*5/4), 10*confirmPoll) {
 		call, cancel := context.WithTimeout(ctx, quickStatusTimeout)
-		response, err := n.client(address).ClusterStatus(call, connect.NewRequest(&apiv1.ClusterStatusRequest{WithInternalErrors: true}))
+		status, err := n.client(address).ClusterStatus(call, &apiv1.ClusterStatusRequest{WithInternalErrors: true})
 		cancel()
-		if err != nil || response.Msg.GetNodeId() != string(s.ID) || response.Msg.GetClusterId() != n.ClusterID() {
+		if err != nil || status.GetNodeId() != string(s.ID) || status.GetClusterId() != n.ClusterID() {
 			continue
 		}
-		status := response.Msg
 		if answer, reached := compareIncidents(own, status); reached {
 			if answer.same || status.GetDivergedIndex() == 0 {
 				to <- answer

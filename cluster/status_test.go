@@ -6,8 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -61,7 +59,7 @@ func TestNoLeader_SaysHowManyAnswer(t *testing.T) {
 			reached, _ := s.Quorum()
 			return reached == 1 && s.LeaderID == "" // it may have led for a moment
 		})
-		_, err := left.client(others[0]+":2").CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: "x"}))
+		_, err := left.client(others[0]+":2").CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: "x"})
 		if err == nil || !strings.Contains(err.Error(), "no leader: 1 of 3 nodes is reachable, and a quorum needs 2") {
 			t.Error(err)
 		}

@@ -22,9 +22,7 @@ type olderNode struct {
 	safeguards bool // it has release 0.5
 }
 
-func (o *olderNode) ListTokens(
-	context.Context, *connect.Request[apiv1.ListTokensRequest],
-) (*connect.Response[apiv1.ListTokensResponse], error) {
+func (o *olderNode) ListTokens(context.Context, *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 	if !o.leads {
 		return nil, connect.NewError(connect.CodeUnavailable, nil)
 	}
@@ -32,17 +30,15 @@ func (o *olderNode) ListTokens(
 	if o.tokens {
 		res.Tokens = []*apiv1.Token{{Name: "root"}}
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
-func (o *olderNode) ClusterStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+func (o *olderNode) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
 	res := new(apiv1.ClusterStatusResponse)
 	if o.safeguards {
 		res.Safeguards = &apiv1.NodeSafeguards{Tokens: o.tokens}
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 // One node makes all the calls, so that an answer from before the first token would be noticed.

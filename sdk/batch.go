@@ -7,8 +7,6 @@ import (
 	"iter"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -113,7 +111,7 @@ func (c *Client) NewBatch(ctx context.Context, cfg BatchConfig) (*Batch, error) 
 		}
 	}
 	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateBatch(ctx, connect.NewRequest(req))
+		_, err := api.CreateBatch(ctx, req)
 		return err
 	})
 	if err != nil {
@@ -134,7 +132,7 @@ func (b *Batch) ID() string { return b.id }
 // idempotent.
 func (b *Batch) Close(ctx context.Context) error {
 	return b.client.mutate(ctx, "close batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CloseBatch(ctx, connect.NewRequest(&apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
+		_, err := api.CloseBatch(ctx, &apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
 		return err
 	}, nil)
 }
@@ -142,7 +140,7 @@ func (b *Batch) Close(ctx context.Context) error {
 // Reopen reverts Close. It returns [ErrConflict] if the batch has no unfinished job left.
 func (b *Batch) Reopen(ctx context.Context) error {
 	return b.client.mutate(ctx, "reopen batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ReopenBatch(ctx, connect.NewRequest(&apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
+		_, err := api.ReopenBatch(ctx, &apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
 		return err
 	}, nil)
 }
@@ -151,7 +149,7 @@ func (b *Batch) Reopen(ctx context.Context) error {
 // all have finished, the batch is complete but not successful.
 func (b *Batch) Cancel(ctx context.Context, reason string) error {
 	return b.client.mutate(ctx, "cancel batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CancelBatch(ctx, connect.NewRequest(&apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason}))
+		_, err := api.CancelBatch(ctx, &apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason})
 		return err
 	}, nil)
 }
@@ -160,7 +158,7 @@ func (b *Batch) Cancel(ctx context.Context, reason string) error {
 // batch.
 func (b *Batch) Purge(ctx context.Context) error {
 	return b.client.mutate(ctx, "purge batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeBatch(ctx, connect.NewRequest(&apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
+		_, err := api.PurgeBatch(ctx, &apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
 		return err
 	}, ErrNotFound)
 }
@@ -168,9 +166,9 @@ func (b *Batch) Purge(ctx context.Context) error {
 // Status returns the batch's current status. The read is linearizable.
 func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
 	err = b.client.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetBatch(ctx, connect.NewRequest(&apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
+		res, err := api.GetBatch(ctx, &apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace})
 		if err == nil {
-			status = res.Msg.Batch
+			status = res.Batch
 		}
 		return err
 	})
@@ -210,13 +208,13 @@ func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 func (b *Batch) Jobs(ctx context.Context, state State) iter.Seq2[*apiv1.BatchJob, error] {
 	return pages(ctx, b.client, "jobs of batch "+b.id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*apiv1.BatchJob, string, error) {
-			res, err := api.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{
+			res, err := api.ListBatchJobs(ctx, &apiv1.ListBatchJobsRequest{
 				Id: b.id, Namespace: b.client.cfg.Namespace, State: string(state), PageSize: 1000, PageToken: token,
-			}))
+			})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Jobs, res.Msg.NextPageToken, nil
+			return res.Jobs, res.NextPageToken, nil
 		})
 }
 
@@ -224,10 +222,10 @@ func (b *Batch) Jobs(ctx context.Context, state State) iter.Seq2[*apiv1.BatchJob
 func (c *Client) Batches(ctx context.Context, state State) iter.Seq2[*BatchStatus, error] {
 	return pages(ctx, c, "list batches",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*BatchStatus, string, error) {
-			res, err := api.ListBatches(ctx, connect.NewRequest(&apiv1.ListBatchesRequest{Namespace: c.cfg.Namespace, State: string(state), PageToken: token}))
+			res, err := api.ListBatches(ctx, &apiv1.ListBatchesRequest{Namespace: c.cfg.Namespace, State: string(state), PageToken: token})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Batches, res.Msg.NextPageToken, nil
+			return res.Batches, res.NextPageToken, nil
 		})
 }

@@ -17,7 +17,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/sdk/api/newer"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -253,23 +253,26 @@ func (c *Client) baseOf(api apiv1connect.FanfoldClient) string {
 
 // clusterStatus implements conn.Config.Status.
 func (c *Client) clusterStatus(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error) {
-	res, err := c.stub(base).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	res, err := c.stub(base).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg, nil
+	return res, nil
 }
 
 // sendProbe implements conn.Config.SendProbe.
 func (c *Client) sendProbe(ctx context.Context, base string, request *apiv1.ClusterStatusRequest) error {
-	_, err := c.stub(base).ClusterStatus(ctx, connect.NewRequest(request))
+	_, err := c.stub(base).ClusterStatus(ctx, request)
 	return err
 }
 
 // testStream implements conn.Config.TestStream.
 func (c *Client) testStream(ctx context.Context, base string) error {
-	stream := c.stub(base).AwaitJobs(ctx)
-	err := stream.Send(new(apiv1.AwaitJobsRequest))
+	stream, err := c.stub(base).AwaitJobs(ctx)
+	if err != nil {
+		return err
+	}
+	err = stream.Send(new(apiv1.AwaitJobsRequest))
 	if err == nil || errors.Is(err, io.EOF) {
 		_, err = stream.Receive()
 	}

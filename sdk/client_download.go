@@ -7,8 +7,6 @@ import (
 	"io"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -94,7 +92,7 @@ func (d *download) try(ctx context.Context, api apiv1connect.FanfoldClient) erro
 }
 
 func (d *download) copy(ctx context.Context, api apiv1connect.FanfoldClient) error {
-	stream, err := api.ReadValue(ctx, connect.NewRequest(d.what))
+	stream, err := api.ReadValue(ctx, d.what)
 	if err != nil {
 		return err
 	}

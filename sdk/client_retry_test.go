@@ -81,8 +81,8 @@ type olderNode struct {
 	version atomic.Uint32
 }
 
-func (n *olderNode) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: "n1", NewestVersion: n.version.Load()}), nil
+func (n *olderNode) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	return &apiv1.ClusterStatusResponse{NodeId: "n1", NewestVersion: n.version.Load()}, nil
 }
 
 func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]) error {
@@ -123,7 +123,7 @@ func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
 	}
 	list := func(text string) error {
 		return c.Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{Text: text}))
+			_, err := api.ListJobs(ctx, &apiv1.ListJobsRequest{Text: text})
 			return err
 		})
 	}

@@ -239,7 +239,7 @@ func TestCall_ARefusalAfterATryThatMayHaveWorkedIsNotCertain(t *testing.T) {
 		} {
 			answers = x.answers
 			err := c.Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-				_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{}))
+				_, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{})
 				return err
 			})
 			if !errors.Is(err, x.kind) || errors.Is(err, sdk.ErrOutcomeUnknown) != x.unknown {

@@ -6,8 +6,6 @@ import (
 	"iter"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -45,11 +43,11 @@ func (f DeadFilter) proto() *apiv1.DeadFilter {
 func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, error] {
 	return pages(ctx, c, "dead jobs",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*DeadJob, string, error) {
-			res, err := api.ListDead(ctx, connect.NewRequest(&apiv1.ListDeadRequest{Namespace: c.cfg.Namespace, Filter: f.proto(), PageToken: token}))
+			res, err := api.ListDead(ctx, &apiv1.ListDeadRequest{Namespace: c.cfg.Namespace, Filter: f.proto(), PageToken: token})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Jobs, res.Msg.NextPageToken, nil
+			return res.Jobs, res.NextPageToken, nil
 		})
 }
 
@@ -57,9 +55,9 @@ func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, err
 // result is limited to the newest 100,000 jobs or the largest 1,000 groups.
 func (c *Client) DeadGroups(ctx context.Context, f DeadFilter) (groups []*DeadGroup, partial bool, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListDeadGroups(ctx, connect.NewRequest(&apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()}))
+		res, err := api.ListDeadGroups(ctx, &apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()})
 		if err == nil {
-			groups, partial = res.Msg.Groups, res.Msg.Partial
+			groups, partial = res.Groups, res.Partial
 		}
 		return err
 	})
@@ -106,8 +104,8 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 		return "", fmt.Errorf("sdk: start redrive: %w: Jobs or Period is negative", ErrInvalid)
 	}
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StartRedrive(ctx, connect.NewRequest(&apiv1.StartRedriveRequest{Id: id, Namespace: c.cfg.Namespace, Filter: cfg.Filter.proto(),
-			Jobs: uint32(cfg.Jobs), PeriodMs: milliseconds(cfg.Period), Discard: cfg.Discard, Reason: cfg.Reason, TopLevel: cfg.TopLevel}))
+		_, err := api.StartRedrive(ctx, &apiv1.StartRedriveRequest{Id: id, Namespace: c.cfg.Namespace, Filter: cfg.Filter.proto(),
+			Jobs: uint32(cfg.Jobs), PeriodMs: milliseconds(cfg.Period), Discard: cfg.Discard, Reason: cfg.Reason, TopLevel: cfg.TopLevel})
 		return err
 	})
 	if err != nil {
@@ -119,7 +117,7 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 // StopRedrive stops a redrive. It has no effect on one that has finished.
 func (c *Client) StopRedrive(ctx context.Context, id string) error {
 	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StopRedrive(ctx, connect.NewRequest(&apiv1.StopRedriveRequest{Id: id, Namespace: c.cfg.Namespace}))
+		_, err := api.StopRedrive(ctx, &apiv1.StopRedriveRequest{Id: id, Namespace: c.cfg.Namespace})
 		return err
 	})
 	if err != nil {
@@ -131,9 +129,9 @@ func (c *Client) StopRedrive(ctx context.Context, id string) error {
 // Redrives lists the running redrives and the last 100 finished ones, oldest first.
 func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListRedrives(ctx, connect.NewRequest(&apiv1.ListRedrivesRequest{Namespace: c.cfg.Namespace}))
+		res, err := api.ListRedrives(ctx, &apiv1.ListRedrivesRequest{Namespace: c.cfg.Namespace})
 		if err == nil {
-			all = res.Msg.Redrives
+			all = res.Redrives
 		}
 		return err
 	})
@@ -147,7 +145,7 @@ func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
 // job is not dead.
 func (c *Client) DiscardJob(ctx context.Context, id, reason string) error {
 	return c.mutate(ctx, "discard job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DiscardJob(ctx, connect.NewRequest(&apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason}))
+		_, err := api.DiscardJob(ctx, &apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason})
 		return err
 	}, ErrNotFound)
 }

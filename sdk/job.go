@@ -8,8 +8,6 @@ import (
 	"io"
 	"iter"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
@@ -115,9 +113,9 @@ func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx,
 func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
 	var status *JobStatus
 	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		res, err := api.GetJob(ctx, &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace})
 		if err == nil {
-			status = res.Msg.Job
+			status = res.Job
 		}
 		return err
 	})
@@ -186,7 +184,7 @@ var errStreamEnded = errors.New("the stream was ended")
 func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := api.WatchJob(conn.Waiting(ctx), connect.NewRequest(w.request))
+	stream, err := api.WatchJob(conn.Waiting(ctx), w.request)
 	if err != nil {
 		return err
 	}
@@ -218,9 +216,9 @@ func (w *watch) addView(ctx context.Context, api apiv1connect.FanfoldClient, m *
 	ctx, cancel := context.WithTimeout(ctx, readCall.timeout)
 	defer cancel()
 	q := &apiv1.ListShownRequest{Id: w.request.Id, Namespace: w.request.Namespace, Name: w.request.View}
-	res, err := api.ListShown(ctx, connect.NewRequest(q))
+	res, err := api.ListShown(ctx, q)
 	if err == nil {
-		m.View = res.Msg
+		m.View = res
 	}
 	return err
 }
@@ -296,9 +294,9 @@ func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
 func (c *Client) jobWithResult(ctx context.Context, id string) (res *apiv1.GetJobResponse, err error) {
 	q := &apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.GetJob(ctx, connect.NewRequest(q))
+		r, err := api.GetJob(ctx, q)
 		if err == nil {
-			res = r.Msg
+			res = r
 		}
 		return err
 	})

@@ -11,7 +11,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -302,7 +301,11 @@ func (a *awaiter) stop(closed bool) bool {
 // the stream.
 func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream := api.AwaitJobs(conn.Waiting(ctx))
+	stream, err := api.AwaitJobs(conn.Waiting(ctx))
+	if err != nil {
+		cancel()
+		return false, err
+	}
 	a.restart()
 	var sender sync.WaitGroup
 	sender.Go(func() {
@@ -444,9 +447,9 @@ func (a *awaiter) poll(ctx context.Context, base string, api apiv1connect.Fanfol
 func (a *awaiter) pollOnce(ctx context.Context, base string, api apiv1connect.FanfoldClient, ids []string) error {
 	c := a.client
 	err := c.router.Poll(ctx, base, true, func(ctx context.Context, wait time.Duration) error {
-		res, err := api.PollJobs(ctx, connect.NewRequest(&apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: wait.Milliseconds()}))
+		res, err := api.PollJobs(ctx, &apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: wait.Milliseconds()})
 		if err == nil {
-			a.deliver(res.Msg.Results)
+			a.deliver(res.Results)
 		}
 		return err
 	})

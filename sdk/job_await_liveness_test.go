@@ -247,7 +247,7 @@ func TestKeepAlives_OnlyWaitingStreamsAskForThem(t *testing.T) {
 		check(t, awaitMinute(t.Context(), client, sdk.NewJobID()))
 		raw, err := client.At("a:1")
 		check(t, err)
-		stream, err := raw.WatchJob(within(t, time.Second), connect.NewRequest(new(apiv1.WatchJobRequest)))
+		stream, err := raw.WatchJob(within(t, time.Second), new(apiv1.WatchJobRequest))
 		check(t, err)
 		stream.Receive()
 		check(t, stream.Close())

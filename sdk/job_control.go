@@ -7,8 +7,6 @@ import (
 	"reflect"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -34,9 +32,9 @@ func (c *Client) CancelWithoutCompensation(ctx context.Context, id, reason strin
 func (c *Client) cancel(ctx context.Context, q *apiv1.CancelJobRequest) error {
 	q.Namespace = c.cfg.Namespace
 	return c.mutate(ctx, "cancel job "+q.Id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.CancelJob(ctx, connect.NewRequest(q))
-		if err == nil && State(res.Msg.State) != Canceled {
-			return &APIError{Code: "CONFLICT", Message: "it has already finished: " + res.Msg.State, kind: ErrConflict}
+		res, err := api.CancelJob(ctx, q)
+		if err == nil && State(res.State) != Canceled {
+			return &APIError{Code: "CONFLICT", Message: "it has already finished: " + res.State, kind: ErrConflict}
 		}
 		return err
 	}, nil)
@@ -96,9 +94,9 @@ func (c *Client) Repair(ctx context.Context, id string, cfg RepairConfig) error 
 func (c *Client) repair(ctx context.Context, q *apiv1.RetryJobWithInputRequest) error {
 	q.Namespace = c.cfg.Namespace
 	return c.mutate(ctx, "retry job "+q.Id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.RetryJobWithInput(ctx, connect.NewRequest(q))
-		if err == nil && res.Msg.Note != "" {
-			c.log.Warn(res.Msg.Note, "job", q.Id)
+		res, err := api.RetryJobWithInput(ctx, q)
+		if err == nil && res.Note != "" {
+			c.log.Warn(res.Note, "job", q.Id)
 		}
 		return err
 	}, ErrNotEnded)
@@ -119,9 +117,9 @@ func (c *Client) repair(ctx context.Context, q *apiv1.RetryJobWithInputRequest) 
 func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
 	var answer *apiv1.RetryJobResponse
 	err := c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace, From: entry}))
+		res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace, From: entry})
 		if err == nil {
-			answer = res.Msg
+			answer = res
 		}
 		return err
 	}, ErrNotEnded)
@@ -148,7 +146,7 @@ func (c *Client) StartAt(ctx context.Context, id string, t time.Time) error {
 func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequest) error {
 	req.Namespace = c.cfg.Namespace
 	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StartJob(ctx, connect.NewRequest(req))
+		_, err := api.StartJob(ctx, req)
 		return err
 	}, nil)
 }
@@ -158,7 +156,7 @@ func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequ
 //go:noinline
 func (c *Client) Purge(ctx context.Context, id string) error {
 	return c.mutate(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeJob(ctx, connect.NewRequest(&apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		_, err := api.PurgeJob(ctx, &apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace})
 		return err
 	}, ErrNotFound)
 }
@@ -178,7 +176,7 @@ func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error
 func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequest) error {
 	req.Namespace = c.cfg.Namespace
 	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseJob(ctx, connect.NewRequest(req))
+		_, err := api.PauseJob(ctx, req)
 		return err
 	}, nil)
 }
@@ -205,7 +203,7 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 		req.Tolerate = new(uint64(*s.Tolerate))
 	}
 	return c.mutate(ctx, "set map "+step+" of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetMap(ctx, connect.NewRequest(req))
+		_, err := api.SetMap(ctx, req)
 		return err
 	}, nil)
 }
@@ -213,7 +211,7 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 // Resume resumes a paused job. If the job is not paused, it clears its breakpoints.
 func (c *Client) Resume(ctx context.Context, id string) error {
 	return c.mutate(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeJob(ctx, connect.NewRequest(&apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		_, err := api.ResumeJob(ctx, &apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace})
 		return err
 	}, nil)
 }
@@ -276,7 +274,7 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 		}
 	}
 	err = c.mutate(ctx, "fork job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ForkJob(ctx, connect.NewRequest(q))
+		_, err := api.ForkJob(ctx, q)
 		return err
 	}, nil)
 	return q.NewId, err
@@ -308,9 +306,9 @@ func (c *Client) changeInput(ctx context.Context, id, step string, v any) error 
 	}
 	return c.mutate(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		q := &apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}
-		res, err := api.ChangeInput(ctx, connect.NewRequest(q))
-		if err == nil && res.Msg.Note != "" {
-			c.log.Warn(res.Msg.Note, "job", id)
+		res, err := api.ChangeInput(ctx, q)
+		if err == nil && res.Note != "" {
+			c.log.Warn(res.Note, "job", id)
 		}
 		return err
 	}, nil)
@@ -324,7 +322,7 @@ type VersionStatus = apiv1.VersionStatus
 // finish where they are.
 func (c *Client) Bind(ctx context.Context, id, version string) error {
 	return c.mutate(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.BindJob(ctx, connect.NewRequest(&apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version}))
+		_, err := api.BindJob(ctx, &apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version})
 		return err
 	}, nil)
 }
@@ -336,9 +334,9 @@ func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int,
 	q := &apiv1.RollJobsRequest{Namespace: c.cfg.Namespace, Workflow: workflow, From: from, To: to}
 	for more := true; more && err == nil; more = q.PageToken != "" {
 		err = c.mutate(ctx, fmt.Sprintf("roll jobs from version %q to %q", from, to), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			res, err := api.RollJobs(ctx, connect.NewRequest(q))
+			res, err := api.RollJobs(ctx, q)
 			if err == nil {
-				jobs, q.PageToken = jobs+int(res.Msg.Jobs), res.Msg.NextPageToken
+				jobs, q.PageToken = jobs+int(res.Jobs), res.NextPageToken
 			}
 			return err
 		}, nil)
@@ -351,9 +349,9 @@ func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int,
 // empty Workflow.
 func (c *Client) Versions(ctx context.Context, workflow string) (all []*VersionStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListVersions(ctx, connect.NewRequest(&apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow}))
+		res, err := api.ListVersions(ctx, &apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow})
 		if err == nil {
-			all = res.Msg.Versions
+			all = res.Versions
 		}
 		return err
 	})

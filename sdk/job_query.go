@@ -70,13 +70,13 @@ func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 	return func(yield func(*JobStatus, error) bool) {
 		var unsearched UnsearchedError
 		page := func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*JobStatus, string, error) {
-			res, err := api.ListJobs(ctx, connect.NewRequest(f.request(c.cfg.Namespace, token)))
+			res, err := api.ListJobs(ctx, f.request(c.cfg.Namespace, token))
 			if err != nil {
 				return nil, "", err
 			}
-			unsearched.Jobs += int(res.Msg.GetUnsearched())
-			unsearched.Example = cmp.Or(unsearched.Example, res.Msg.GetUnsearchedJob())
-			return res.Msg.Jobs, res.Msg.NextPageToken, nil
+			unsearched.Jobs += int(res.GetUnsearched())
+			unsearched.Example = cmp.Or(unsearched.Example, res.GetUnsearchedJob())
+			return res.Jobs, res.NextPageToken, nil
 		}
 		for job, err := range pages(ctx, c, "list jobs", page) {
 			if !yield(job, err) || err != nil {
@@ -122,9 +122,9 @@ func (c *Client) KnownJobs(ctx context.Context, ids ...string) (known *KnownJobs
 
 func (c *Client) knownJobs(ctx context.Context, q *apiv1.KnownJobsRequest) (known *KnownJobs, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.KnownJobs(ctx, connect.NewRequest(q))
+		res, err := api.KnownJobs(ctx, q)
 		if err == nil {
-			known = res.Msg
+			known = res
 		}
 		return err
 	})
@@ -166,9 +166,9 @@ func (c *Client) Explain(ctx context.Context, id string, opts ...ExplainOption) 
 	}
 	var e *Explanation
 	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ExplainTask(ctx, connect.NewRequest(q))
+		res, err := api.ExplainTask(ctx, q)
 		if err == nil {
-			e = res.Msg
+			e = res
 		}
 		return err
 	})
@@ -196,12 +196,12 @@ type AttemptFilter struct {
 func (c *Client) Attempts(ctx context.Context, id string, f AttemptFilter) iter.Seq2[*Attempt, error] {
 	return pages(ctx, c, "attempts of job "+id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Attempt, string, error) {
-			res, err := api.ListAttempts(ctx, connect.NewRequest(&apiv1.ListAttemptsRequest{
-				Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard, EarlierRuns: f.EarlierRuns, PageToken: token}))
+			res, err := api.ListAttempts(ctx, &apiv1.ListAttemptsRequest{
+				Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard, EarlierRuns: f.EarlierRuns, PageToken: token})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Attempts, res.Msg.NextPageToken, nil
+			return res.Attempts, res.NextPageToken, nil
 		})
 }
 
@@ -257,9 +257,9 @@ func (c *Client) logPage(ctx context.Context, q *apiv1.ListLogsRequest, follow b
 		p.timeout = logWait + conn.TryTimeout
 	}
 	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListLogs(ctx, connect.NewRequest(q))
+		res, err := api.ListLogs(ctx, q)
 		if err == nil {
-			page = res.Msg
+			page = res
 		}
 		return err
 	})
@@ -332,7 +332,7 @@ func (a *attempt) tellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
 	q.Fence = &apiv1.Fence{Index: a.fence.index, Pos: a.fence.pos}
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
 	return s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.TellJob(ctx, connect.NewRequest(q))
+		_, err := api.TellJob(ctx, q)
 		return err
 	})
 }
@@ -362,9 +362,9 @@ func (c *Client) readView(ctx context.Context, view, id string, into any) (at ti
 func (c *Client) fetchView(ctx context.Context, p callOptions, key follow.Key) (current follow.Update, err error) {
 	q := &apiv1.ListShownRequest{Id: key.Job, Namespace: c.cfg.Namespace, Name: key.View}
 	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListShown(ctx, connect.NewRequest(q))
+		res, err := api.ListShown(ctx, q)
 		if err == nil {
-			current = follow.UpdateOf(res.Msg)
+			current = follow.UpdateOf(res)
 		}
 		return err
 	})

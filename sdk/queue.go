@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -74,9 +72,9 @@ var ErrQueueDraining = errors.New("queue draining")
 // job or worker has used the name.
 func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetQueue(ctx, connect.NewRequest(&apiv1.GetQueueRequest{Name: c.queueName(name)}))
+		res, err := api.GetQueue(ctx, &apiv1.GetQueueRequest{Name: c.queueName(name)})
 		if err == nil {
-			q = res.Msg.Queue
+			q = res.Queue
 		}
 		return err
 	})
@@ -86,9 +84,9 @@ func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err er
 // Queues lists the queues of the namespace by name.
 func (c *Client) Queues(ctx context.Context) (all []*QueueStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListQueues(ctx, connect.NewRequest(&apiv1.ListQueuesRequest{Namespace: c.cfg.Namespace}))
+		res, err := api.ListQueues(ctx, &apiv1.ListQueuesRequest{Namespace: c.cfg.Namespace})
 		if err == nil {
-			all = res.Msg.Queues
+			all = res.Queues
 		}
 		return err
 	})
@@ -129,7 +127,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 		set.Weights[partition] = uint32(w)
 	}
 	return c.onQueue(ctx, "set", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetQueue(ctx, connect.NewRequest(&apiv1.SetQueueRequest{Name: c.queueName(name), Settings: set}))
+		_, err := api.SetQueue(ctx, &apiv1.SetQueueRequest{Name: c.queueName(name), Settings: set})
 		return err
 	})
 }
@@ -138,7 +136,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 // their positions.
 func (c *Client) PauseQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "pause", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseQueue(ctx, connect.NewRequest(&apiv1.PauseQueueRequest{Name: c.queueName(name)}))
+		_, err := api.PauseQueue(ctx, &apiv1.PauseQueueRequest{Name: c.queueName(name)})
 		return err
 	})
 }
@@ -146,7 +144,7 @@ func (c *Client) PauseQueue(ctx context.Context, name string) error {
 // ResumeQueue resumes dispatching from a paused queue.
 func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "resume", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeQueue(ctx, connect.NewRequest(&apiv1.ResumeQueueRequest{Name: c.queueName(name)}))
+		_, err := api.ResumeQueue(ctx, &apiv1.ResumeQueueRequest{Name: c.queueName(name)})
 		return err
 	})
 }
@@ -155,7 +153,7 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 // tasks that unfinished jobs add later.
 func (c *Client) DrainQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "drain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DrainQueue(ctx, connect.NewRequest(&apiv1.DrainQueueRequest{Name: c.queueName(name)}))
+		_, err := api.DrainQueue(ctx, &apiv1.DrainQueueRequest{Name: c.queueName(name)})
 		return err
 	})
 }
@@ -163,7 +161,7 @@ func (c *Client) DrainQueue(ctx context.Context, name string) error {
 // UndrainQueue makes a queue accept new jobs again.
 func (c *Client) UndrainQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "undrain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.UndrainQueue(ctx, connect.NewRequest(&apiv1.UndrainQueueRequest{Name: c.queueName(name)}))
+		_, err := api.UndrainQueue(ctx, &apiv1.UndrainQueueRequest{Name: c.queueName(name)})
 		return err
 	})
 }
@@ -173,7 +171,7 @@ func (c *Client) UndrainQueue(ctx context.Context, name string) error {
 // the number of jobs. If ctx is done first, the purge continues in the cluster.
 func (c *Client) PurgeQueue(ctx context.Context, name string) (jobs int, err error) {
 	err = c.onQueue(ctx, "purge", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PurgeQueue(ctx, connect.NewRequest(&apiv1.PurgeQueueRequest{Name: c.queueName(name)}))
+		_, err := api.PurgeQueue(ctx, &apiv1.PurgeQueueRequest{Name: c.queueName(name)})
 		return err
 	})
 	for err == nil {
@@ -195,7 +193,7 @@ const purgePoll = 50 * time.Millisecond
 // SetBudget sets the cluster-wide admission limit. By default there is none.
 func (c *Client) SetBudget(ctx context.Context, b Budget) error {
 	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetBudget(ctx, connect.NewRequest(&apiv1.SetBudgetRequest{Budget: b.message()}))
+		_, err := api.SetBudget(ctx, &apiv1.SetBudgetRequest{Budget: b.message()})
 		return err
 	})
 	if err != nil {
@@ -207,9 +205,9 @@ func (c *Client) SetBudget(ctx context.Context, b Budget) error {
 // Budget returns the cluster-wide admission limit and its current usage.
 func (c *Client) Budget(ctx context.Context) (bound, used Budget, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetBudget(ctx, connect.NewRequest(&apiv1.GetBudgetRequest{}))
+		res, err := api.GetBudget(ctx, &apiv1.GetBudgetRequest{})
 		if err == nil {
-			b, u := res.Msg.GetBudget(), res.Msg.GetUsed()
+			b, u := res.GetBudget(), res.GetUsed()
 			bound, used = Budget{int(b.GetJobs()), int64(b.GetBytes())}, Budget{int(u.GetJobs()), int64(u.GetBytes())}
 		}
 		return err
@@ -292,7 +290,7 @@ type LimitStatus = apiv1.LimitStatus
 // immediately, also to waiting tasks.
 func (c *Client) SetLimit(ctx context.Context, l Limit) error {
 	return c.onLimit(ctx, "set", l, func(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.Limit) error {
-		_, err := api.SetLimit(ctx, connect.NewRequest(&apiv1.SetLimitRequest{Limit: m}))
+		_, err := api.SetLimit(ctx, &apiv1.SetLimitRequest{Limit: m})
 		return err
 	}, nil)
 }
@@ -301,7 +299,7 @@ func (c *Client) SetLimit(ctx context.Context, l Limit) error {
 // can start immediately. It returns [ErrNotFound] if there is no such limit.
 func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 	return c.onLimit(ctx, "delete", l, func(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.Limit) error {
-		_, err := api.DeleteLimit(ctx, connect.NewRequest(&apiv1.DeleteLimitRequest{Limit: m}))
+		_, err := api.DeleteLimit(ctx, &apiv1.DeleteLimitRequest{Limit: m})
 		return err
 	}, ErrNotFound)
 }
@@ -309,9 +307,9 @@ func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 // Limits lists the namespace's limits in order of creation.
 func (c *Client) Limits(ctx context.Context) (all []*LimitStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListLimits(ctx, connect.NewRequest(&apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace}))
+		res, err := api.ListLimits(ctx, &apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace})
 		if err == nil {
-			all = res.Msg.Limits
+			all = res.Limits
 		}
 		return err
 	})

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -62,9 +60,9 @@ func (to Recipient) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSig
 		return "", err
 	}
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.SendSignal(ctx, connect.NewRequest(q))
+		res, err := api.SendSignal(ctx, q)
 		if err == nil {
-			id = res.Msg.GetRequest()
+			id = res.GetRequest()
 		}
 		return err
 	})
@@ -157,10 +155,10 @@ const replyWait = 15 * time.Second
 func (c *Client) awaitReply(ctx context.Context, id string) ([]byte, error) {
 	q := &apiv1.AwaitReplyRequest{Request: id, Namespace: c.cfg.Namespace, WaitMs: replyWait.Milliseconds()}
 	for {
-		var res *connect.Response[apiv1.AwaitReplyResponse]
+		var res *apiv1.AwaitReplyResponse
 		poll := callOptions{timeout: replyWait + conn.TryTimeout, endless: true}
 		err := c.retry(ctx, poll, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
-			res, err = api.AwaitReply(ctx, connect.NewRequest(q))
+			res, err = api.AwaitReply(ctx, q)
 			return err
 		})
 		if err != nil {
@@ -173,7 +171,7 @@ func (c *Client) awaitReply(ctx context.Context, id string) ([]byte, error) {
 			}
 			return nil, fmt.Errorf("%w: the job has the request, but no reply has arrived: %w", ErrOutcomeUnknown, err)
 		}
-		switch m := res.Msg; m.GetState() {
+		switch m := res; m.GetState() {
 		case "PENDING":
 		case "REPLIED":
 			return c.unseal(m.GetValue())

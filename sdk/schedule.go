@@ -6,8 +6,6 @@ import (
 	"iter"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -119,7 +117,7 @@ func (c *Client) SetSchedule(ctx context.Context, s Schedule, job RawJob, opts .
 		return fmt.Errorf("sdk: set schedule %s: %w", s.Name, err)
 	}
 	return c.mutate(ctx, "set schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SetSchedule(ctx, connect.NewRequest(&apiv1.SetScheduleRequest{Schedule: message}))
+		_, err := api.SetSchedule(ctx, &apiv1.SetScheduleRequest{Schedule: message})
 		return err
 	}, nil)
 }
@@ -175,7 +173,7 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 // DeleteSchedule deletes a schedule. Its running jobs continue.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return c.mutate(ctx, "delete schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DeleteSchedule(ctx, connect.NewRequest(&apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
+		_, err := api.DeleteSchedule(ctx, &apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name})
 		return err
 	}, ErrNotFound)
 }
@@ -184,7 +182,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // not count as missed. note is free text.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
 	return c.mutate(ctx, "pause schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.PauseSchedule(ctx, connect.NewRequest(&apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note}))
+		_, err := api.PauseSchedule(ctx, &apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note})
 		return err
 	}, nil)
 }
@@ -192,7 +190,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
 // ResumeSchedule resumes a paused schedule from the current time.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	return c.mutate(ctx, "resume schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ResumeSchedule(ctx, connect.NewRequest(&apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
+		_, err := api.ResumeSchedule(ctx, &apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name})
 		return err
 	}, nil)
 }
@@ -205,7 +203,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string, tick time.Tim
 		q.TickMs = tick.UnixMilli()
 	}
 	err = c.mutate(ctx, "trigger schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.TriggerSchedule(ctx, connect.NewRequest(q))
+		_, err := api.TriggerSchedule(ctx, q)
 		return err
 	}, nil)
 	return q.Id, err
@@ -225,9 +223,9 @@ func (c *Client) BackfillSchedule(ctx context.Context, name string, from, to tim
 	for {
 		var res *apiv1.BackfillScheduleResponse
 		err := c.mutate(ctx, "backfill schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			answer, err := api.BackfillSchedule(ctx, connect.NewRequest(q))
+			answer, err := api.BackfillSchedule(ctx, q)
 			if err == nil {
-				res = answer.Msg
+				res = answer
 			}
 			return err
 		}, nil)
@@ -264,12 +262,12 @@ func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time
 		q.What = &apiv1.PreviewScheduleRequest_Schedule{Schedule: m}
 	}
 	err = c.mutate(ctx, "preview schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.PreviewSchedule(ctx, connect.NewRequest(q))
+		res, err := api.PreviewSchedule(ctx, q)
 		if err != nil {
 			return err
 		}
 		ticks = nil
-		for _, t := range res.Msg.Ticks {
+		for _, t := range res.Ticks {
 			at, err := time.Parse(time.RFC3339, t.Local)
 			if err != nil {
 				return err
@@ -284,9 +282,9 @@ func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time
 // GetSchedule returns a schedule's current status. The read is linearizable.
 func (c *Client) GetSchedule(ctx context.Context, name string) (status *ScheduleStatus, err error) {
 	err = c.mutate(ctx, "get schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.GetSchedule(ctx, connect.NewRequest(&apiv1.GetScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
+		res, err := api.GetSchedule(ctx, &apiv1.GetScheduleRequest{Namespace: c.cfg.Namespace, Name: name})
 		if err == nil {
-			status = res.Msg.Schedule
+			status = res.Schedule
 		}
 		return err
 	}, nil)
@@ -297,10 +295,10 @@ func (c *Client) GetSchedule(ctx context.Context, name string) (status *Schedule
 func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error] {
 	return pages(ctx, c, "list schedules",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*ScheduleStatus, string, error) {
-			res, err := api.ListSchedules(ctx, connect.NewRequest(&apiv1.ListSchedulesRequest{Namespace: c.cfg.Namespace, PageToken: token}))
+			res, err := api.ListSchedules(ctx, &apiv1.ListSchedulesRequest{Namespace: c.cfg.Namespace, PageToken: token})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Schedules, res.Msg.NextPageToken, nil
+			return res.Schedules, res.NextPageToken, nil
 		})
 }

@@ -50,23 +50,23 @@ type (
 )
 
 func (s *scripted) ClusterStatus(
-	ctx context.Context, r *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	if isProbe := len(r.Msg.ProtoReflect().GetUnknown()) > 0; isProbe {
+	ctx context.Context, r *apiv1.ClusterStatusRequest,
+) (*apiv1.ClusterStatusResponse, error) {
+	if isProbe := len(r.ProtoReflect().GetUnknown()) > 0; isProbe {
 		select {
 		case <-time.After(s.probeTime):
 		case <-ctx.Done():
 		}
 	}
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: s.address, LeaderId: s.leader, LeaderAddress: s.leader}), nil
+	return &apiv1.ClusterStatusResponse{NodeId: s.address, LeaderId: s.leader, LeaderAddress: s.leader}, nil
 }
 
-func (s *scripted) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
-	results, err := s.submit(ctx, r.Msg.Jobs)
+func (s *scripted) SubmitJobs(ctx context.Context, r *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
+	results, err := s.submit(ctx, r.Jobs)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&apiv1.SubmitJobsResponse{Results: results}), nil
+	return &apiv1.SubmitJobsResponse{Results: results}, nil
 }
 
 func (s *scripted) SubmitStream(ctx context.Context, stream *submitStream) error {
@@ -103,26 +103,26 @@ func (s *scripted) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 
 func (s *scripted) Work(ctx context.Context, stream *workStream) error { return s.work(ctx, stream) }
 
-func (s *scripted) RetryJob(_ context.Context, r *connect.Request[apiv1.RetryJobRequest]) (*connect.Response[apiv1.RetryJobResponse], error) {
-	return answer[apiv1.RetryJobResponse](s.call("RetryJob", r.Msg))
+func (s *scripted) RetryJob(_ context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+	return answer[apiv1.RetryJobResponse](s.call("RetryJob", r))
 }
 
-func (s *scripted) CancelJob(_ context.Context, r *connect.Request[apiv1.CancelJobRequest]) (*connect.Response[apiv1.CancelJobResponse], error) {
-	return answer[apiv1.CancelJobResponse](s.call("CancelJob", r.Msg))
+func (s *scripted) CancelJob(_ context.Context, r *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
+	return answer[apiv1.CancelJobResponse](s.call("CancelJob", r))
 }
 
-func (s *scripted) ListJobs(_ context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
-	return answer[apiv1.ListJobsResponse](s.call("ListJobs", r.Msg))
+func (s *scripted) ListJobs(_ context.Context, r *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+	return answer[apiv1.ListJobsResponse](s.call("ListJobs", r))
 }
 
-func answer[T any](msg any, err error) (*connect.Response[T], error) {
+func answer[T any](msg any, err error) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(msg.(*T)), nil
+	return msg.(*T), nil
 }
 
-func (s *scripted) PutChunk(_ context.Context, r *connect.Request[apiv1.PutChunkRequest]) (*connect.Response[apiv1.PutChunkResponse], error) {
+func (s *scripted) PutChunk(_ context.Context, r *apiv1.PutChunkRequest) (*apiv1.PutChunkResponse, error) {
 	if err := s.transferError(); err != nil {
 		return nil, err
 	}
@@ -131,8 +131,8 @@ func (s *scripted) PutChunk(_ context.Context, r *connect.Request[apiv1.PutChunk
 	if s.blobs == nil {
 		s.blobs = map[string][]byte{}
 	}
-	s.blobs[string(r.Msg.Blob)] = append(s.blobs[string(r.Msg.Blob)], r.Msg.Data...)
-	return connect.NewResponse(&apiv1.PutChunkResponse{}), nil
+	s.blobs[string(r.Blob)] = append(s.blobs[string(r.Blob)], r.Data...)
+	return &apiv1.PutChunkResponse{}, nil
 }
 
 func (s *scripted) transferError() error {
@@ -143,7 +143,7 @@ func (s *scripted) transferError() error {
 }
 
 // ReadValue streams "0123456789" byte by byte, and breaks off once, after four.
-func (s *scripted) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
+func (s *scripted) ReadValue(_ context.Context, r *apiv1.ReadValueRequest, stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
 	if err := s.transferError(); err != nil {
 		return err
 	}

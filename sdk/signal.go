@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -229,7 +227,7 @@ func (c *Client) sendSignal(ctx context.Context, name string, to Recipient, typ,
 		o(q)
 	}
 	return c.mutate(ctx, "signal "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SendSignal(ctx, connect.NewRequest(q))
+		_, err := api.SendSignal(ctx, q)
 		return err
 	}, nil)
 }
@@ -341,7 +339,7 @@ func (c *Client) createLink(
 		q.Answers = append(q.Answers, &apiv1.Answer{Label: a.Label, Value: doc})
 	}
 	err = c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateLink(ctx, connect.NewRequest(q))
+		_, err := api.CreateLink(ctx, q)
 		return err
 	}, nil)
 	if err != nil {

@@ -8,8 +8,6 @@ import (
 	"reflect"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/streams"
@@ -182,9 +180,9 @@ func (c *Client) streamPage(
 		call.endless = true
 	}
 	err = c.retry(ctx, call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ReadStream(ctx, connect.NewRequest(q))
+		res, err := api.ReadStream(ctx, q)
 		if err == nil {
-			page = res.Msg
+			page = res
 		}
 		return err
 	})

@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -120,7 +119,7 @@ func (a *attempt) sendValues(r streams.Request) error {
 		})
 	}
 	err := s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.AppendStream(ctx, connect.NewRequest(q))
+		_, err := api.AppendStream(ctx, q)
 		return err
 	})
 	if errors.Is(err, ErrTooLarge) {

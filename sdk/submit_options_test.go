@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -169,18 +167,18 @@ type optionNode struct {
 	options *apiv1.JobOptions
 }
 
-func (n *optionNode) ClusterStatus(_ context.Context, r *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{}), nil
+func (n *optionNode) ClusterStatus(_ context.Context, r *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	return &apiv1.ClusterStatusResponse{}, nil
 }
 
-func (n *optionNode) SetSchedule(_ context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
-	n.graph, n.options = r.Msg.Schedule.Graph, r.Msg.Schedule.Options
-	return connect.NewResponse(&apiv1.SetScheduleResponse{}), nil
+func (n *optionNode) SetSchedule(_ context.Context, r *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
+	n.graph, n.options = r.Schedule.Graph, r.Schedule.Options
+	return &apiv1.SetScheduleResponse{}, nil
 }
 
-func (n *optionNode) SetWebhook(_ context.Context, r *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
-	n.graph, n.options = r.Msg.Source.Graph, r.Msg.Source.Options
-	return connect.NewResponse(&apiv1.SetWebhookResponse{}), nil
+func (n *optionNode) SetWebhook(_ context.Context, r *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
+	n.graph, n.options = r.Source.Graph, r.Source.Options
+	return &apiv1.SetWebhookResponse{}, nil
 }
 
 func TestOverrideCache_EvictsTheLeastRecentlyUsed(t *testing.T) {

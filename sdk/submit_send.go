@@ -95,11 +95,11 @@ func (s *submitter) call(
 		}
 		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
 	}
-	res, err := api.SubmitJobs(ctx, connect.NewRequest(req))
+	res, err := api.SubmitJobs(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg, nil
+	return res, nil
 }
 
 // deliver completes the submissions that have a final result. It returns the others, with the error
@@ -141,7 +141,7 @@ type submitStreams struct {
 }
 
 type submitStream struct {
-	*connect.BidiStreamForClient[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]
+	*connect.BidiStreamForClientSimple[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]
 	hangUp context.CancelFunc
 	retire *time.Timer // closes the stream after conn.IdleTimeout in the pool
 }
@@ -153,7 +153,10 @@ func (p *submitStreams) submit(
 	s := p.take(api)
 	used := s != nil
 	if !used {
-		s = p.open(api)
+		var err error
+		if s, err = p.open(api); err != nil {
+			return nil, err
+		}
 	}
 	res, err := s.roundTrip(ctx, req)
 	if used && err != nil && !connect.IsWireError(err) && ctx.Err() == nil {
@@ -164,8 +167,11 @@ func (p *submitStreams) submit(
 		if !errors.Is(err, io.EOF) {
 			o.markUnknown()
 		}
-		s = p.open(api)
-		again, second := s.roundTrip(ctx, req)
+		var again *apiv1.SubmitJobsResponse
+		var second error
+		if s, second = p.open(api); second == nil {
+			again, second = s.roundTrip(ctx, req)
+		}
 		if second == nil || errors.Is(err, io.EOF) {
 			res, err = again, second
 		}
@@ -176,9 +182,14 @@ func (p *submitStreams) submit(
 	return res, err
 }
 
-func (p *submitStreams) open(api apiv1connect.FanfoldClient) *submitStream {
+func (p *submitStreams) open(api apiv1connect.FanfoldClient) (*submitStream, error) {
 	ctx, hangUp := context.WithCancel(p.life)
-	return &submitStream{BidiStreamForClient: api.SubmitStream(ctx), hangUp: hangUp}
+	stream, err := api.SubmitStream(ctx)
+	if err != nil {
+		hangUp()
+		return nil, err
+	}
+	return &submitStream{BidiStreamForClientSimple: stream, hangUp: hangUp}, nil
 }
 
 // take removes an idle stream to the node from the pool, or returns nil.

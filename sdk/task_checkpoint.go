@@ -9,8 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
@@ -324,7 +322,7 @@ func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	q.FenceIndex, q.FencePos = a.fence.index, a.fence.pos
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
 	err := s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.SaveTask(ctx, connect.NewRequest(q))
+		_, err := api.SaveTask(ctx, q)
 		return err
 	})
 	if err != nil {
@@ -356,9 +354,9 @@ func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*S
 
 func (c *Client) listSaved(ctx context.Context, call callOptions, id, step string, shard uint64) (all []*apiv1.Saved, err error) {
 	err = c.retry(ctx, call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListSaved(ctx, connect.NewRequest(&apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard}))
+		res, err := api.ListSaved(ctx, &apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard})
 		if err == nil {
-			all = res.Msg.Saved
+			all = res.Saved
 		}
 		return err
 	})

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -50,7 +48,7 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 		q.ExpiresMs = t.Expires.UnixMilli()
 	}
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.CreateToken(ctx, connect.NewRequest(q))
+		_, err := api.CreateToken(ctx, q)
 		return err
 	})
 	if err != nil {
@@ -62,9 +60,9 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 // Tokens lists the tokens of the cluster by name.
 func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListTokens(ctx, connect.NewRequest(&apiv1.ListTokensRequest{}))
+		res, err := api.ListTokens(ctx, &apiv1.ListTokensRequest{})
 		if err == nil {
-			all = res.Msg.GetTokens()
+			all = res.GetTokens()
 		}
 		return err
 	})
@@ -78,7 +76,7 @@ func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
 // no such token. Revoking the last token turns off authentication for every caller.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.mutate(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.DeleteToken(ctx, connect.NewRequest(&apiv1.DeleteTokenRequest{Name: name}))
+		_, err := api.DeleteToken(ctx, &apiv1.DeleteTokenRequest{Name: name})
 		return err
 	}, ErrNotFound)
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -78,9 +76,7 @@ func (c *Client) putResultChunk(ctx context.Context, put *apiv1.PutChunkRequest,
 
 func (c *Client) putChunk(ctx context.Context, api apiv1connect.FanfoldClient, put *apiv1.PutChunkRequest) error {
 	return c.router.PastBodyLimit(len(put.Data), func() error {
-		req := connect.NewRequest(put)
-		req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
-		_, err := api.PutChunk(ctx, req)
+		_, err := api.PutChunk(wire.WithHeader(ctx, wire.NamespaceHeader, c.cfg.Namespace), put)
 		return err
 	})
 }

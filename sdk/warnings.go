@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag/subcode"
 	"github.com/fanfold/fanfold/sdk/api/datamarker"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -272,10 +271,11 @@ func (c *Client) whyStuck(id string) (reason stuckReason, waiters int, err error
 	for depth := 0; id != "" && depth < maxChildDepth; depth++ {
 		var e *Explanation
 		err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			res, err := api.ExplainTask(ctx, connect.NewRequest(&apiv1.ExplainTaskRequest{Id: id, Namespace: c.cfg.Namespace}))
+			ctx, call := connect.NewClientContext(ctx)
+			res, err := api.ExplainTask(ctx, &apiv1.ExplainTaskRequest{Id: id, Namespace: c.cfg.Namespace})
 			if err == nil {
-				e = res.Msg
-				waiters, _ = strconv.Atoi(res.Header().Get(wire.WaitersHeader)) // older nodes send none
+				e = res
+				waiters, _ = strconv.Atoi(call.ResponseHeader().Get(wire.WaitersHeader))
 			}
 			return err
 		})

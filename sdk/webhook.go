@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -25,9 +23,9 @@ type WebhookEndpointStatus = apiv1.WebhookEndpointStatus
 // Webhooks lists the webhook sources and endpoints of the client's namespace, by name.
 func (c *Client) Webhooks(ctx context.Context) (sources []*WebhookSourceStatus, endpoints []*WebhookEndpointStatus, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ListWebhooks(ctx, connect.NewRequest(&apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace}))
+		r, err := api.ListWebhooks(ctx, &apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace})
 		if err == nil {
-			sources, endpoints = r.Msg.Sources, r.Msg.Endpoints
+			sources, endpoints = r.Sources, r.Endpoints
 		}
 		return err
 	})
@@ -53,7 +51,7 @@ func (c *Client) changeWebhook(ctx context.Context, n *apiv1.WebhookName, change
 		done = ErrNotFound
 	}
 	return c.mutate(ctx, change+" webhook "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ChangeWebhook(ctx, connect.NewRequest(&apiv1.ChangeWebhookRequest{Name: n, Change: change}))
+		_, err := api.ChangeWebhook(ctx, &apiv1.ChangeWebhookRequest{Name: n, Change: change})
 		return err
 	}, done)
 }
@@ -68,9 +66,9 @@ func (c *Client) endpointName(name string) *apiv1.WebhookName {
 
 func (c *Client) setWebhook(ctx context.Context, q *apiv1.SetWebhookRequest) (res *apiv1.SetWebhookResponse, err error) {
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.SetWebhook(ctx, connect.NewRequest(q))
+		r, err := api.SetWebhook(ctx, q)
 		if err == nil {
-			res = r.Msg
+			res = r
 		}
 		return err
 	})
@@ -291,9 +289,9 @@ func (c *Client) DeleteWebhookEndpoint(ctx context.Context, name string) error {
 // TestWebhookEndpoint sends a webhook.test event and returns the delivery's ID.
 func (c *Client) TestWebhookEndpoint(ctx context.Context, name string) (id string, err error) {
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ChangeWebhook(ctx, connect.NewRequest(&apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"}))
+		r, err := api.ChangeWebhook(ctx, &apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"})
 		if err == nil {
-			id = r.Msg.Delivery
+			id = r.Delivery
 		}
 		return err
 	})
@@ -327,13 +325,13 @@ type Delivery = apiv1.Delivery
 func (c *Client) Deliveries(ctx context.Context, endpoint, state string) iter.Seq2[*Delivery, error] {
 	return pages(ctx, c, "deliveries of "+endpoint,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Delivery, string, error) {
-			res, err := api.ListDeliveries(ctx, connect.NewRequest(&apiv1.ListDeliveriesRequest{
+			res, err := api.ListDeliveries(ctx, &apiv1.ListDeliveriesRequest{
 				Namespace: c.cfg.Namespace, Endpoint: endpoint, State: state, PageToken: token,
-			}))
+			})
 			if err != nil {
 				return nil, "", err
 			}
-			return res.Msg.Deliveries, res.Msg.NextPageToken, nil
+			return res.Deliveries, res.NextPageToken, nil
 		})
 }
 
@@ -348,9 +346,9 @@ func (c *Client) Delivery(ctx context.Context, id string) (*Delivery, error) {
 
 func (c *Client) deliveryPage(ctx context.Context, q *apiv1.ListDeliveriesRequest) (page *apiv1.ListDeliveriesResponse, err error) {
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ListDeliveries(ctx, connect.NewRequest(q))
+		r, err := api.ListDeliveries(ctx, q)
 		if err == nil {
-			page = r.Msg
+			page = r
 		}
 		return err
 	})
@@ -375,9 +373,9 @@ func (c *Client) ReplayDeliveries(ctx context.Context, endpoint string, since ti
 
 func (c *Client) replay(ctx context.Context, q *apiv1.ReplayDeliveryRequest) (n int, err error) {
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		r, err := api.ReplayDelivery(ctx, connect.NewRequest(q))
+		r, err := api.ReplayDelivery(ctx, q)
 		if err == nil {
-			n = int(r.Msg.Replayed)
+			n = int(r.Replayed)
 		}
 		return err
 	})

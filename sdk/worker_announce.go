@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -58,9 +56,9 @@ func (s *session) announce(key uint64) {
 	}
 	for s.announced.Load() == key {
 		err := client.Call(s.life, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			res, err := api.AnnounceWorkflows(ctx, connect.NewRequest(request))
+			res, err := api.AnnounceWorkflows(ctx, request)
 			if err == nil {
-				for _, warning := range res.Msg.Warnings {
+				for _, warning := range res.Warnings {
 					warn(warning)
 				}
 			}

@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -33,10 +31,8 @@ type slowProxy struct {
 	logs   int
 }
 
-func (p *slowProxy) SendWork(
-	ctx context.Context, request *connect.Request[apiv1.SendWorkRequest],
-) (*connect.Response[apiv1.WorkResponse], error) {
-	m := request.Msg.Work
+func (p *slowProxy) SendWork(ctx context.Context, request *apiv1.SendWorkRequest) (*apiv1.WorkResponse, error) {
+	m := request.Work
 	res := &apiv1.WorkResponse{Heartbeat: m.Heartbeat}
 	for _, r := range m.Reports {
 		res.Acks = append(res.Acks, &apiv1.Ack{Fence: r.Fence, Accepted: true})
@@ -66,7 +62,7 @@ func (p *slowProxy) SendWork(
 	for _, ack := range res.Acks {
 		p.passed[ack.Fence.Index] = time.Since(p.began)
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 // wantPassed checks when the part with that index has passed.

@@ -181,13 +181,18 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 		doubt: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	l.ctx, l.hangUp = context.WithCancel(conn.OnSilence(ctx, l.suspect))
+	s.joining <- struct{}{}
+	defer func() { <-s.joining }()
 	if l.polling {
 		l.stream = newPolledWork(l.ctx, s, base, api)
 	} else {
-		l.stream = s.openStream(l.ctx, api)
+		stream, err := s.openStream(l.ctx, api)
+		if err != nil {
+			l.hangUp()
+			return err
+		}
+		l.stream = stream
 	}
-	s.joining <- struct{}{}
-	defer func() { <-s.joining }()
 	sent := time.Now()
 	first, err := c.greet(l)
 	if err != nil {
@@ -202,14 +207,14 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 	return nil
 }
 
-func (s *session) openStream(ctx context.Context, api apiv1connect.FanfoldClient) workStream {
-	stream := api.Work(ctx)
+func (s *session) openStream(ctx context.Context, api apiv1connect.FanfoldClient) (workStream, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.id != 0 {
-		stream.RequestHeader().Set(wire.ResumeHeader, "1")
+	resuming := s.id != 0
+	s.mu.Unlock()
+	if resuming {
+		ctx = wire.WithHeader(ctx, wire.ResumeHeader, "1")
 	}
-	return stream
+	return api.Work(ctx)
 }
 
 // greet sends a link's hello, and returns the leader's first message.

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -206,9 +205,9 @@ func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJou
 	c := f.session.worker.client
 	q.Id, q.Namespace, q.Step = f.msg.Job, c.cfg.Namespace, f.msg.Step
 	err = c.retry(f.ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListJournal(ctx, connect.NewRequest(q))
+		res, err := api.ListJournal(ctx, q)
 		if err == nil {
-			page = res.Msg
+			page = res
 		}
 		return err
 	})

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -26,10 +24,8 @@ type limitedProxy struct {
 	rejected []*apiv1.WorkRequest
 }
 
-func (p *limitedProxy) SendWork(
-	_ context.Context, request *connect.Request[apiv1.SendWorkRequest],
-) (*connect.Response[apiv1.WorkResponse], error) {
-	m := request.Msg.Work
+func (p *limitedProxy) SendWork(_ context.Context, request *apiv1.SendWorkRequest) (*apiv1.WorkResponse, error) {
+	m := request.Work
 	if m.SizeVT() > p.limit {
 		p.rejected = append(p.rejected, &apiv1.WorkRequest{Reports: m.Reports, JournalWrites: m.JournalWrites})
 		return nil, wire.ErrBodyTooLarge
@@ -49,7 +45,7 @@ func (p *limitedProxy) SendWork(
 			p.lines = append(p.lines, line.Text)
 		}
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 func pollThrough(t *testing.T, proxy apiv1connect.FanfoldClient) *polledWork {

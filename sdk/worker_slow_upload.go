@@ -5,8 +5,6 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
@@ -143,11 +141,11 @@ func (s *session) sendBeside(
 	s.mu.Unlock()
 	ctx, cancel := conn.Patiently(ctx, limit)
 	defer cancel()
-	res, err := api.SendWork(ctx, connect.NewRequest(q))
+	res, err := api.SendWork(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg, nil
+	return res, nil
 }
 
 // beatBeside sends one heartbeat. It ends no stall, because it says nothing about the link's messages.

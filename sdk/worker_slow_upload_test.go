@@ -8,19 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func (s *scripted) SendWork(
-	ctx context.Context, r *connect.Request[apiv1.SendWorkRequest],
-) (*connect.Response[apiv1.WorkResponse], error) {
+func (s *scripted) SendWork(ctx context.Context, r *apiv1.SendWorkRequest) (*apiv1.WorkResponse, error) {
 	if s.call == nil {
 		return s.UnimplementedFanfoldHandler.SendWork(ctx, r)
 	}
-	return answer[apiv1.WorkResponse](s.call("SendWork", r.Msg))
+	return answer[apiv1.WorkResponse](s.call("SendWork", r))
 }
 
 // The leader sends keep-alive messages, as it does through a proxy, but nothing reaches it on the stream.

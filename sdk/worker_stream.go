@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -381,9 +380,9 @@ func (p *polledWork) Receive() (*apiv1.WorkResponse, error) {
 	var sent time.Time
 	err := s.worker.client.router.Poll(p.ctx, p.base, p.opened, func(ctx context.Context, wait time.Duration) error {
 		q.WaitMs, sent = wait.Milliseconds(), time.Now()
-		r, err := p.api.PollWork(ctx, connect.NewRequest(q))
+		r, err := p.api.PollWork(ctx, q)
 		if err == nil {
-			res = r.Msg
+			res = r
 		}
 		return err
 	})
@@ -436,9 +435,9 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 			startOver() // a quick answer to the smaller message would pass for a fast link
 			return context.Canceled
 		}
-		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
+		res, err := p.api.SendWork(ctx, q)
 		if err == nil {
-			s.receive(res.Msg)
+			s.receive(res)
 		} else if ctx.Err() != nil {
 			timeouts++
 		}

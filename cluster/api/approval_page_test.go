@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag"
@@ -27,14 +26,14 @@ func (w *serverWorld) asking(asks string) (job, path string) {
 		w.t.Fatal(err)
 	}
 	job = ulid.Make().String()
-	if _, err := clientAs(w.leader.url, "root").SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
-		{Id: job, Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`1`)}}}})); err != nil {
+	if _, err := clientAs(w.leader.url, "root").SubmitJobs(w.t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
+		{Id: job, Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`1`)}}}}); err != nil {
 		w.t.Fatal(err)
 	}
 	path, sum := wire.NewAnswer(job)
 	_, err = clientAs(w.follower.url, "root").CreateLink(w.t.Context(),
-		connect.NewRequest(&apiv1.CreateLinkRequest{Name: "go", Id: job, Sha256: sum, Person: "ann", Asks: asks,
-			Answers: []*apiv1.Answer{{Label: "Yes", Value: []byte(`true`)}, {Label: "No", Value: []byte(`false`)}}}))
+		&apiv1.CreateLinkRequest{Name: "go", Id: job, Sha256: sum, Person: "ann", Asks: asks,
+			Answers: []*apiv1.Answer{{Label: "Yes", Value: []byte(`true`)}, {Label: "No", Value: []byte(`false`)}}})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -66,9 +65,9 @@ func (w *serverWorld) page(method, address, answer string) (status int, page str
 // result is what a job returns.
 func (w *serverWorld) result(job string) string {
 	w.t.Helper()
-	got, err := clientAs(w.leader.url, "root").ReadValue(w.t.Context(), connect.NewRequest(&apiv1.ReadValueRequest{
+	got, err := clientAs(w.leader.url, "root").ReadValue(w.t.Context(), &apiv1.ReadValueRequest{
 		Id: job, What: &apiv1.ReadValueRequest_Result{Result: true},
-	}))
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -81,7 +80,7 @@ func (w *serverWorld) result(job string) string {
 
 func upgraded(t *testing.T) *serverWorld {
 	w := newServerWorld(t)
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	return w

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -26,10 +25,8 @@ var _ = declare("ListAudit", policy{
 	roles: authz.Operate, scope: authz.Namespace, target: auditTarget, queues: readOnly,
 })
 
-func (s *server) ListAudit(
-	ctx context.Context, req *connect.Request[apiv1.ListAuditRequest],
-) (*connect.Response[apiv1.ListAuditResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListAudit, listAudit)
+func (s *server) ListAudit(ctx context.Context, req *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListAudit, listAudit)
 }
 
 // auditTarget keeps an empty namespace, which here means all namespaces and not the default one.

@@ -20,11 +20,11 @@ func (w *serverWorld) audit(q *apiv1.ListAuditRequest) (all []string) {
 
 func (w *serverWorld) deeds(q *apiv1.ListAuditRequest, from string) (all []string) {
 	w.t.Helper()
-	res, err := clientAs(w.leader.url, "root").ListAudit(w.t.Context(), connect.NewRequest(q))
+	res, err := clientAs(w.leader.url, "root").ListAudit(w.t.Context(), q)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	for _, d := range res.Msg.GetDeeds() {
+	for _, d := range res.GetDeeds() {
 		if !strings.HasPrefix(d.GetFrom(), from) || d.GetAtMs() == 0 {
 			w.t.Errorf("%v: from where, and when?", d)
 		}
@@ -47,19 +47,19 @@ func TestAudit_HasWhatPeopleChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	do(ops.SetQueue(t.Context(), connect.NewRequest(&apiv1.SetQueueRequest{
+	do(ops.SetQueue(t.Context(), &apiv1.SetQueueRequest{
 		Name: &apiv1.QueueName{Namespace: "eu", Queue: "mail"}, Settings: &apiv1.QueueSettings{Budget: &apiv1.Budget{Jobs: 7}},
-	})))
-	do(ops.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Namespace: "eu", Reason: "not now"})))
-	do(ops.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{
+	}))
+	do(ops.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id, Namespace: "eu", Reason: "not now"}))
+	do(ops.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{
 		Namespace: "eu", Kind: &apiv1.WebhookName_Endpoint{Endpoint: "crm"},
 	},
-		Endpoint: &apiv1.WebhookEndpoint{Url: "https://crm.example/?password=hidden"}})))
+		Endpoint: &apiv1.WebhookEndpoint{Url: "https://crm.example/?password=hidden"}}))
 	if _, err := ops.PauseQueue(t.Context(),
-		connect.NewRequest(&apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: "eu", Queue: "nothing"}})); err == nil {
+		&apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: "eu", Queue: "nothing"}}); err == nil {
 		t.Error("a queue that there is not was paused")
 	}
-	do(clientAs(w.follower.url, "root").RemoveNode(t.Context(), connect.NewRequest(&apiv1.RemoveNodeRequest{Id: "n3"})))
+	do(clientAs(w.follower.url, "root").RemoveNode(t.Context(), &apiv1.RemoveNodeRequest{Id: "n3"}))
 
 	got := strings.Join(w.audit(&apiv1.ListAuditRequest{}), "\n")
 	want := `root  RemoveNode id=n3
@@ -76,23 +76,23 @@ FinishUpgrade`
 		t.Errorf("filtered: %v", got)
 	}
 	for _, q := range []*apiv1.ListAuditRequest{{}, {Namespace: "us"}} {
-		if _, err := ops.ListAudit(t.Context(), connect.NewRequest(q)); connect.CodeOf(err) != connect.CodePermissionDenied {
+		if _, err := ops.ListAudit(t.Context(), q); connect.CodeOf(err) != connect.CodePermissionDenied {
 			t.Errorf("who is bounded to eu lists %v: %v", q, err)
 		}
 	}
-	do(ops.ListAudit(t.Context(), connect.NewRequest(&apiv1.ListAuditRequest{Namespace: "eu"})))
+	do(ops.ListAudit(t.Context(), &apiv1.ListAuditRequest{Namespace: "eu"}))
 }
 
 // A dashboard action is audited as the call that it makes, even in a cluster without tokens.
 // Config.NoAudit turns that off.
 func TestAudit_PagesAndStrangers(t *testing.T) {
 	w := newServerWorld(t)
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	button := func(api apiv1connect.FanfoldHandler) http.Handler {
 		return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			if _, err := api.SetBudget(r.Context(), connect.NewRequest(&apiv1.SetBudgetRequest{Budget: &apiv1.Budget{Jobs: 9}})); err != nil {
+			if _, err := api.SetBudget(r.Context(), &apiv1.SetBudgetRequest{Budget: &apiv1.Budget{Jobs: 9}}); err != nil {
 				t.Error(err)
 			}
 		})

@@ -34,24 +34,24 @@ func TestBound_AWorkerServesOnlyItsQueues(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
 	w.tokens("mailer", fsm.RoleWork, []string{"default"}, []string{"mail"})
-	others := &testWorker{t: t, stream: clientAs(w.leader.url, "root").Work(t.Context())}
+	others := &testWorker{t: t, stream: opened(clientAs(w.leader.url, "root").Work(t.Context()))}
 	others.send(&apiv1.WorkRequest{Hello: helloTo("default", 0)})
 	theirs := others.receive().GetWelcome().GetSession()
 
-	refused := clientAs(w.leader.url, "mailer").Work(t.Context())
+	refused := opened(clientAs(w.leader.url, "mailer").Work(t.Context()))
 	if err := refused.Send(&apiv1.WorkRequest{Hello: helloTo("default", theirs)}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := refused.Receive()
 	wantCode(t, err, authz.CodeForbidden)
 
-	own := &testWorker{t: t, stream: clientAs(w.leader.url, "mailer").Work(t.Context())}
+	own := &testWorker{t: t, stream: opened(clientAs(w.leader.url, "mailer").Work(t.Context()))}
 	own.send(&apiv1.WorkRequest{Hello: helloTo("mail", theirs)})
 	welcome := own.receive().GetWelcome()
 	if welcome.GetResumed() || welcome.GetSession() == theirs {
 		t.Fatalf("a worker of mail took over session %d of default", theirs)
 	}
-	again := &testWorker{t: t, stream: clientAs(w.leader.url, "mailer").Work(t.Context())}
+	again := &testWorker{t: t, stream: opened(clientAs(w.leader.url, "mailer").Work(t.Context()))}
 	again.send(&apiv1.WorkRequest{Hello: helloTo("mail", welcome.GetSession())})
 	if got := again.receive().GetWelcome(); !got.GetResumed() {
 		t.Error("a bounded worker cannot take up its own session")
@@ -68,11 +68,11 @@ func TestBound_EachJobIsLookedAtByItself(t *testing.T) {
 		jobs := []*apiv1.Job{{Namespace: "eu", Graph: testGraph(t, "a")}, {Namespace: "us", Graph: testGraph(t, "a")}, {Graph: testGraph(t, "a")}}
 		for name, want := range map[string][3]string{"ci": {"", authz.CodeForbidden, authz.CodeForbidden},
 			"mail": {authz.CodeForbidden, authz.CodeForbidden, authz.CodeForbidden}} {
-			res, err := clientAs(at, name).SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: jobs}))
+			res, err := clientAs(at, name).SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: jobs})
 			if err != nil {
 				t.Fatal(err)
 			}
-			for i, r := range res.Msg.GetResults() {
+			for i, r := range res.GetResults() {
 				if got := r.GetError().GetCode(); got != want[i] {
 					t.Errorf("job %d by %s: %q, want %q", i, name, got, want[i])
 				}
@@ -90,8 +90,8 @@ func TestBound_ListsAreCut(t *testing.T) {
 	w.submitAs("root", "us")
 	for _, at := range []string{w.leader.url, w.follower.url} {
 		for name, want := range map[string]int{"root": 2, "eu": 1} {
-			res, err := clientAs(at, name).ListNamespaces(t.Context(), connect.NewRequest(&apiv1.ListNamespacesRequest{}))
-			if err != nil || len(res.Msg.GetNamespaces()) != want {
+			res, err := clientAs(at, name).ListNamespaces(t.Context(), &apiv1.ListNamespacesRequest{})
+			if err != nil || len(res.GetNamespaces()) != want {
 				t.Errorf("%s sees %v, %v", name, res, err)
 			}
 		}
@@ -105,14 +105,14 @@ func TestBound_PagesBeginWhereTheirReaderMayLook(t *testing.T) {
 	w.tokens("eu", fsm.RoleRead, []string{"eu", "us"}, nil)
 	page := func(api apiv1connect.FanfoldHandler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			res, err := api.ClusterStatus(r.Context(), connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-			if err != nil || res.Msg.GetCounters() != nil {
+			res, err := api.ClusterStatus(r.Context(), &apiv1.ClusterStatusRequest{})
+			if err != nil || res.GetCounters() != nil {
 				t.Errorf("the status of the cluster: %v, %v", res, err)
 			}
 			if _, err := api.ListQueues(r.Context(),
-				connect.NewRequest(&apiv1.ListQueuesRequest{
+				&apiv1.ListQueuesRequest{
 					Namespace: r.URL.Query().Get("namespace"), Consistency: apiv1.Consistency_CONSISTENCY_STALE,
-				})); err != nil {
+				}); err != nil {
 				http.Error(w, err.Error(), http.StatusForbidden)
 			}
 		})
@@ -143,7 +143,7 @@ func TestForward_ANodeThatIsBehindPassesTheTokenOn(t *testing.T) {
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
 	w.tokens("ci", fsm.RoleRead, nil, nil)
 	list := func(secret string) error {
-		_, err := clientAs(behind.follower.url, secret).ListTokens(t.Context(), connect.NewRequest(&apiv1.ListTokensRequest{}))
+		_, err := clientAs(behind.follower.url, secret).ListTokens(t.Context(), &apiv1.ListTokensRequest{})
 		return err
 	}
 	if err := list("root"); err != nil {
@@ -186,9 +186,9 @@ func TestJobTrace_StaysInTheScope(t *testing.T) {
 // buttons is a dashboard whose pages pause a queue on behalf of the user.
 func buttons(api apiv1connect.FanfoldHandler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, err := api.SetQueue(r.Context(), connect.NewRequest(&apiv1.SetQueueRequest{
+		_, err := api.SetQueue(r.Context(), &apiv1.SetQueueRequest{
 			Name: &apiv1.QueueName{Namespace: r.URL.Query().Get("namespace"), Queue: "mail"},
-		}))
+		})
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 		}
@@ -211,7 +211,7 @@ func proxied(t *testing.T, texts ...string) *people.People {
 // the leader and on a follower, with and without tokens.
 func TestPeople_AProxySignsThemIn(t *testing.T) {
 	w := newServerWorld(t)
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	try := func() {
@@ -266,7 +266,7 @@ func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
 		approve := func(api apiv1connect.FanfoldHandler) http.Handler {
 			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				if _, err := api.SendSignal(r.Context(),
-					connect.NewRequest(&apiv1.SendSignalRequest{Name: "go", Id: job, By: "by hand"})); err != nil {
+					&apiv1.SendSignalRequest{Name: "go", Id: job, By: "by hand"}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -309,7 +309,7 @@ func TestTokens_ANodeWithoutALeaderDoesNotCallOneInvalid(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
 	w.follower.leader.Store(nil)
-	_, err := clientAs(w.follower.url, "new").ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{}))
+	_, err := clientAs(w.follower.url, "new").ListJobs(t.Context(), &apiv1.ListJobsRequest{})
 	wantCode(t, err, "NO_LEADER")
 }
 
@@ -320,7 +320,7 @@ func TestTokens_TheFirstEndsTheStreamsWithoutOne(t *testing.T) {
 	id := w.submit(w.client, "1")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	stream, err := w.client.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id}))
+	stream, err := w.client.WatchJob(ctx, &apiv1.WatchJobRequest{Id: id})
 	if err != nil || !stream.Receive() {
 		t.Fatal(err, stream.Err())
 	}
@@ -340,7 +340,7 @@ func TestAuthorize_ACallWithoutACallerIsRejected(t *testing.T) {
 		api = h
 		return http.NotFoundHandler()
 	}})
-	_, err := api.ListTokens(t.Context(), connect.NewRequest(&apiv1.ListTokensRequest{}))
+	_, err := api.ListTokens(t.Context(), &apiv1.ListTokensRequest{})
 	wantCode(t, err, authz.CodeUnauthenticated)
 }
 

@@ -7,9 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -99,11 +98,12 @@ func (b *backups) catchUp(ctx context.Context) error {
 	if eng, leading := b.s.host.Leading(); leading {
 		return eng.VerifyLeader(ctx)
 	}
-	leader, err := forward(ctx, b.s, connect.NewRequest(&apiv1.ClusterStatusRequest{}), verifiedStatus)
+	verified := withHeader(ctx, verifyLeaderHeader, "1")
+	leader, err := forward(verified, b.s, &apiv1.ClusterStatusRequest{}, apiv1connect.FanfoldClient.ClusterStatus)
 	if err != nil {
 		return err
 	}
-	return b.s.host.Machine().WaitApplied(ctx, leader.Msg.GetAppliedIndex())
+	return b.s.host.Machine().WaitApplied(ctx, leader.GetAppliedIndex())
 }
 
 // deadlineWriter sets a new deadline for each write. A stalled client would otherwise hold its

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
@@ -26,9 +25,7 @@ var _ = declare("CreateBatch", policy{
 	roles: authz.Submit, scope: authz.Namespace, target: createBatchTarget, queues: namedQueues,
 })
 
-func (s *server) CreateBatch(
-	ctx context.Context, req *connect.Request[apiv1.CreateBatchRequest],
-) (*connect.Response[apiv1.CreateBatchResponse], error) {
+func (s *server) CreateBatch(ctx context.Context, req *apiv1.CreateBatchRequest) (*apiv1.CreateBatchResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateBatchRequest) (*apiv1.CreateBatchResponse, error) {
 			id, c, err := s.createBatchOf(q, s.callScope(ctx))
@@ -164,9 +161,7 @@ func noBatch(id string, err error) error {
 
 var _ = declare("CloseBatch", policy{roles: authz.Submit, scope: authz.Namespace, queues: batchQueues})
 
-func (s *server) CloseBatch(
-	ctx context.Context, req *connect.Request[apiv1.CloseBatchRequest],
-) (*connect.Response[apiv1.CloseBatchResponse], error) {
+func (s *server) CloseBatch(ctx context.Context, req *apiv1.CloseBatchRequest) (*apiv1.CloseBatchResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CloseBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CloseBatchRequest) (*apiv1.CloseBatchResponse, error) {
 			id, err := s.batchIn(q.GetId(), q.GetNamespace())
@@ -180,9 +175,7 @@ func (s *server) CloseBatch(
 
 var _ = declare("ReopenBatch", policy{roles: authz.Submit, scope: authz.Namespace, queues: batchQueues})
 
-func (s *server) ReopenBatch(
-	ctx context.Context, req *connect.Request[apiv1.ReopenBatchRequest],
-) (*connect.Response[apiv1.ReopenBatchResponse], error) {
+func (s *server) ReopenBatch(ctx context.Context, req *apiv1.ReopenBatchRequest) (*apiv1.ReopenBatchResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReopenBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ReopenBatchRequest) (*apiv1.ReopenBatchResponse, error) {
 			id, err := s.batchIn(q.GetId(), q.GetNamespace())
@@ -196,9 +189,7 @@ func (s *server) ReopenBatch(
 
 var _ = declare("CancelBatch", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: batchQueues})
 
-func (s *server) CancelBatch(
-	ctx context.Context, req *connect.Request[apiv1.CancelBatchRequest],
-) (*connect.Response[apiv1.CancelBatchResponse], error) {
+func (s *server) CancelBatch(ctx context.Context, req *apiv1.CancelBatchRequest) (*apiv1.CancelBatchResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelBatchRequest) (*apiv1.CancelBatchResponse, error) {
 			if len(q.GetReason()) > convert.ReasonMax {
@@ -215,9 +206,7 @@ func (s *server) CancelBatch(
 
 var _ = declare("PurgeBatch", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: batchQueues})
 
-func (s *server) PurgeBatch(
-	ctx context.Context, req *connect.Request[apiv1.PurgeBatchRequest],
-) (*connect.Response[apiv1.PurgeBatchResponse], error) {
+func (s *server) PurgeBatch(ctx context.Context, req *apiv1.PurgeBatchRequest) (*apiv1.PurgeBatchResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeBatchRequest) (*apiv1.PurgeBatchResponse, error) {
 			id, err := s.batchIn(q.GetId(), q.GetNamespace())
@@ -231,10 +220,8 @@ func (s *server) PurgeBatch(
 
 var _ = declare("GetBatch", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetBatch(
-	ctx context.Context, req *connect.Request[apiv1.GetBatchRequest],
-) (*connect.Response[apiv1.GetBatchResponse], error) {
-	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.GetBatch,
+func (s *server) GetBatch(ctx context.Context, req *apiv1.GetBatchRequest) (*apiv1.GetBatchResponse, error) {
+	return serveRead(ctx, s, req, req.GetStale(), apiv1connect.FanfoldClient.GetBatch,
 		func(v *fsm.View, q *apiv1.GetBatchRequest) (*apiv1.GetBatchResponse, error) {
 			b, err := batchOf(v, q.GetId(), q.GetNamespace())
 			if err != nil {
@@ -246,10 +233,8 @@ func (s *server) GetBatch(
 
 var _ = declare("ListBatches", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListBatches(
-	ctx context.Context, req *connect.Request[apiv1.ListBatchesRequest],
-) (*connect.Response[apiv1.ListBatchesResponse], error) {
-	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListBatches, listBatches)
+func (s *server) ListBatches(ctx context.Context, req *apiv1.ListBatchesRequest) (*apiv1.ListBatchesResponse, error) {
+	return serveRead(ctx, s, req, req.GetStale(), apiv1connect.FanfoldClient.ListBatches, listBatches)
 }
 
 func listBatches(v *fsm.View, q *apiv1.ListBatchesRequest) (*apiv1.ListBatchesResponse, error) {
@@ -282,9 +267,9 @@ func listBatches(v *fsm.View, q *apiv1.ListBatchesRequest) (*apiv1.ListBatchesRe
 var _ = declare("ListBatchJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListBatchJobs(
-	ctx context.Context, req *connect.Request[apiv1.ListBatchJobsRequest],
-) (*connect.Response[apiv1.ListBatchJobsResponse], error) {
-	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListBatchJobs, listBatchJobs)
+	ctx context.Context, req *apiv1.ListBatchJobsRequest,
+) (*apiv1.ListBatchJobsResponse, error) {
+	return serveRead(ctx, s, req, req.GetStale(), apiv1connect.FanfoldClient.ListBatchJobs, listBatchJobs)
 }
 
 func listBatchJobs(v *fsm.View, q *apiv1.ListBatchJobsRequest) (*apiv1.ListBatchJobsResponse, error) {

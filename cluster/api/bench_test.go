@@ -3,7 +3,6 @@ package api
 import (
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -51,7 +50,7 @@ func BenchmarkServer_RoundTrip(b *testing.B) {
 				for range min(100, b.N-n) {
 					req.Jobs = append(req.Jobs, &apiv1.Job{Id: ulid.Make().String(), Graph: graph, Input: &apiv1.Value{Inline: []byte(`{"n":1}`)}})
 				}
-				if _, err := w.client.SubmitJobs(b.Context(), connect.NewRequest(req)); err != nil {
+				if _, err := w.client.SubmitJobs(b.Context(), req); err != nil {
 					b.Error(err)
 				}
 				<-window

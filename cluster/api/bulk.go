@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -50,9 +49,7 @@ func (s *server) requireBulk() error {
 	return s.requireVersion(fsm.VersionBulk, "a bulk operation"+needsUpgrade)
 }
 
-func (s *server) StartBulk(
-	ctx context.Context, req *connect.Request[apiv1.StartBulkRequest],
-) (*connect.Response[apiv1.StartBulkResponse], error) {
+func (s *server) StartBulk(ctx context.Context, req *apiv1.StartBulkRequest) (*apiv1.StartBulkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartBulk, s.startBulk)
 }
 
@@ -95,9 +92,7 @@ func (s *server) startBulk(
 
 var _ = declare("PreviewBulk", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) PreviewBulk(
-	ctx context.Context, req *connect.Request[apiv1.PreviewBulkRequest],
-) (*connect.Response[apiv1.PreviewBulkResponse], error) {
+func (s *server) PreviewBulk(ctx context.Context, req *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
 	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewBulk, s.previewBulk)
 }
 
@@ -114,10 +109,8 @@ func (s *server) previewBulk(v *fsm.View, q *apiv1.PreviewBulkRequest) (*apiv1.P
 
 var _ = declare("ListBulks", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListBulks(
-	ctx context.Context, req *connect.Request[apiv1.ListBulksRequest],
-) (*connect.Response[apiv1.ListBulksResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListBulks,
+func (s *server) ListBulks(ctx context.Context, req *apiv1.ListBulksRequest) (*apiv1.ListBulksResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListBulks,
 		func(v *fsm.View, q *apiv1.ListBulksRequest) (*apiv1.ListBulksResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {

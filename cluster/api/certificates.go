@@ -118,7 +118,7 @@ func rejectWith(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Requ
 // They get NO_LEADER, on which every SDK tries another node.
 func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 	errors := connect.NewErrorWriter()
-	membership := connect.NewUnaryHandler(apiv1connect.FanfoldClusterStatusProcedure, s.memberIDs, connect.WithReadMaxBytes(1<<10))
+	membership := connect.NewUnaryHandlerSimple(apiv1connect.FanfoldClusterStatusProcedure, s.memberIDs, connect.WithReadMaxBytes(1<<10))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch who := callerOf(r); {
 		case who.Role != certs.Node || !s.isRemoved(who.Name) || needsNoCertificate(r):
@@ -143,10 +143,8 @@ func (s *server) isRemoved(id string) bool {
 		!slices.ContainsFunc(s.host.Status().Nodes, func(n NodeStatus) bool { return n.ID == id })
 }
 
-func (s *server) memberIDs(
-	ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	if !req.Msg.GetBrief() {
+func (s *server) memberIDs(ctx context.Context, req *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	if !req.GetBrief() {
 		who, _ := ctx.Value(callerKey{}).(Caller)
 		return nil, wireError(removedNode(who.Name))
 	}
@@ -158,7 +156,7 @@ func (s *server) memberIDs(
 	for _, n := range status.Nodes {
 		res.Nodes = append(res.Nodes, &apiv1.Node{Id: n.ID})
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 func removedNode(id string) *apiv1.ErrorInfo {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/checks"
@@ -27,29 +25,21 @@ var _ = declare("ClusterStatus", policy{
 // before release 0.5 ignore it.
 const verifyLeaderHeader = "Fanfold-Verify-Leader"
 
-// verifiedStatus asks the leader for a status whose applied index covers every acknowledged write.
-func verifiedStatus(
-	leader apiv1connect.FanfoldClient, ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	req.Header().Set(verifyLeaderHeader, "1")
-	return leader.ClusterStatus(ctx, req)
-}
-
 // ClusterStatus returns this node's view of the cluster. It works without a leader.
 func (s *server) ClusterStatus(
-	ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	ctx context.Context, req *apiv1.ClusterStatusRequest,
+) (*apiv1.ClusterStatusResponse, error) {
 	if err := s.pacer.Wait(ctx); err != nil { // every client asks every node while it looks for the leader
 		return nil, s.fail(err)
 	}
-	if err := s.authorize(ctx, req.Msg); err != nil {
+	if err := s.authorize(ctx, req); err != nil {
 		return nil, s.fail(err)
 	}
 	a := authz.FromContext(ctx)
-	if a.StatusOnly() && (!req.Msg.GetBrief() || req.Msg.GetWithInternalErrors()) {
+	if a.StatusOnly() && (!req.GetBrief() || req.GetWithInternalErrors()) {
 		return nil, s.fail(authz.ErrMissedTokens)
 	}
-	if req.Header().Get(verifyLeaderHeader) != "" {
+	if requestHeader(ctx).Get(verifyLeaderHeader) != "" {
 		eng, err := s.leaderEngine()
 		if err == nil {
 			err = eng.VerifyLeader(ctx)
@@ -61,10 +51,9 @@ func (s *server) ClusterStatus(
 	st := s.host.Status()
 	res := briefStatus(&st)
 	res.Proxied = s.proxied(ctx)
-	response := connect.NewResponse(res)
 	switch {
 	case len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork: // the rest covers all namespaces
-	case req.Msg.GetWithInternalErrors():
+	case req.GetWithInternalErrors():
 		stored, err := s.host.Machine().StoredIncidents() // after Status, so that it covers AppliedIndex
 		if err != nil {
 			return nil, s.fail(err)
@@ -73,14 +62,14 @@ func (s *server) ClusterStatus(
 			stored = append(stored, last...)
 		}
 		res.InternalErrors = convert.InternalErrors(stored)
-	case !req.Msg.GetBrief():
+	case !req.GetBrief():
 		s.addStatusDetails(res, &st)
 		if state := s.cfg.SecretFile(); state != "" {
-			response.Header().Set(secret.FileHeader, state)
+			setResponseHeader(ctx, secret.FileHeader, state)
 		}
 	}
-	response.Header().Set(tokenprobe.ChecksHeader, "1")
-	return response, nil
+	setResponseHeader(ctx, tokenprobe.ChecksHeader, "1")
+	return res, nil
 }
 
 // briefStatus converts the part of a status that every caller may see.
@@ -150,9 +139,7 @@ func membershipError(err error) error {
 
 var _ = declare("AddNode", policy{roles: authz.Join, scope: authz.Cluster, audit: true})
 
-func (s *server) AddNode(
-	ctx context.Context, req *connect.Request[apiv1.AddNodeRequest],
-) (*connect.Response[apiv1.AddNodeResponse], error) {
+func (s *server) AddNode(ctx context.Context, req *apiv1.AddNodeRequest) (*apiv1.AddNodeResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AddNode,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.AddNodeRequest) (*apiv1.AddNodeResponse, error) {
 			if err := convert.CheckName("node id", q.GetId()); err != nil {
@@ -176,9 +163,7 @@ func (s *server) AddNode(
 
 var _ = declare("RemoveNode", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
-func (s *server) RemoveNode(
-	ctx context.Context, req *connect.Request[apiv1.RemoveNodeRequest],
-) (*connect.Response[apiv1.RemoveNodeResponse], error) {
+func (s *server) RemoveNode(ctx context.Context, req *apiv1.RemoveNodeRequest) (*apiv1.RemoveNodeResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RemoveNode,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RemoveNodeRequest) (*apiv1.RemoveNodeResponse, error) {
 			if err := convert.CheckName("node id", q.GetId()); err != nil {
@@ -194,8 +179,8 @@ func (s *server) RemoveNode(
 var _ = declare("TransferLeadership", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) TransferLeadership(
-	ctx context.Context, req *connect.Request[apiv1.TransferLeadershipRequest],
-) (*connect.Response[apiv1.TransferLeadershipResponse], error) {
+	ctx context.Context, req *apiv1.TransferLeadershipRequest,
+) (*apiv1.TransferLeadershipResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TransferLeadership,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TransferLeadershipRequest) (*apiv1.TransferLeadershipResponse, error) {
 			if err := eng.Note(ctx); err != nil { // audit first: afterwards another node leads
@@ -208,8 +193,8 @@ func (s *server) TransferLeadership(
 var _ = declare("FinishUpgrade", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
 func (s *server) FinishUpgrade(
-	ctx context.Context, req *connect.Request[apiv1.FinishUpgradeRequest],
-) (*connect.Response[apiv1.FinishUpgradeResponse], error) {
+	ctx context.Context, req *apiv1.FinishUpgradeRequest,
+) (*apiv1.FinishUpgradeResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.FinishUpgrade,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.FinishUpgradeRequest) (*apiv1.FinishUpgradeResponse, error) {
 			early := s.host.Machine().Version() < fsm.VersionAudit
@@ -224,9 +209,7 @@ func (s *server) FinishUpgrade(
 var _ = declare("HashState", policy{roles: authz.Operate, scope: authz.Cluster})
 
 // HashState makes all replicas hash their state at one index, and returns the leader's hash.
-func (s *server) HashState(
-	ctx context.Context, req *connect.Request[apiv1.HashStateRequest],
-) (*connect.Response[apiv1.HashStateResponse], error) {
+func (s *server) HashState(ctx context.Context, req *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.HashState,
 		func(ctx context.Context, eng *engine.Engine, _ *apiv1.HashStateRequest) (*apiv1.HashStateResponse, error) {
 			index, err := eng.HashState(ctx)
@@ -244,17 +227,15 @@ func (s *server) HashState(
 var _ = declare("NodeHash", policy{roles: authz.Read, scope: authz.Cluster})
 
 // NodeHash returns the hash of the called node. It is never forwarded.
-func (s *server) NodeHash(
-	ctx context.Context, req *connect.Request[apiv1.NodeHashRequest],
-) (*connect.Response[apiv1.NodeHashResponse], error) {
-	if err := s.authorize(ctx, req.Msg); err != nil {
+func (s *server) NodeHash(ctx context.Context, req *apiv1.NodeHashRequest) (*apiv1.NodeHashResponse, error) {
+	if err := s.authorize(ctx, req); err != nil {
 		return nil, s.fail(err)
 	}
-	wait := min(time.Duration(max(0, req.Msg.GetWaitMs()))*time.Millisecond, waitMax)
+	wait := min(time.Duration(max(0, req.GetWaitMs()))*time.Millisecond, waitMax)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	hash, known := s.host.NodeHash(ctx, req.Msg.GetIndex())
-	return connect.NewResponse(&apiv1.NodeHashResponse{
-		Index: req.Msg.GetIndex(), Hash: hash, Known: known, NodeId: s.host.Status().NodeID,
-	}), nil
+	hash, known := s.host.NodeHash(ctx, req.GetIndex())
+	return &apiv1.NodeHashResponse{
+		Index: req.GetIndex(), Hash: hash, Known: known, NodeId: s.host.Status().NodeID,
+	}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
@@ -99,34 +98,34 @@ func TestInstants_SecondsAreRefused(t *testing.T) {
 	submit := func(j *apiv1.Job) func() error {
 		return func() error {
 			j.Graph = testGraph(t, "a")
-			res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{j}}))
-			if err != nil || res.Msg.GetResults()[0].GetError() == nil {
+			res, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{j}})
+			if err != nil || res.GetResults()[0].GetError() == nil {
 				return err
 			}
-			return wireError(res.Msg.GetResults()[0].GetError())
+			return wireError(res.GetResults()[0].GetError())
 		}
 	}
 	ask("not_before_ms", submit(&apiv1.Job{NotBeforeMs: seconds}))
 	ask("start_by_ms", submit(&apiv1.Job{Options: &apiv1.JobOptions{StartByMs: seconds}}))
 	ask("since_ms", func() error {
-		_, err := w.client.StartRedrive(t.Context(), connect.NewRequest(&apiv1.StartRedriveRequest{
+		_, err := w.client.StartRedrive(t.Context(), &apiv1.StartRedriveRequest{
 			Discard: true, Filter: &apiv1.DeadFilter{SinceMs: seconds},
-		}))
+		})
 		return err
 	})
 	ask("end_ms", func() error {
-		_, err := w.client.SetSchedule(t.Context(), connect.NewRequest(&apiv1.SetScheduleRequest{Schedule: &apiv1.Schedule{
-			Name: "s", EveryMs: 60_000, Graph: testGraph(t, "a"), EndMs: seconds}}))
+		_, err := w.client.SetSchedule(t.Context(), &apiv1.SetScheduleRequest{Schedule: &apiv1.Schedule{
+			Name: "s", EveryMs: 60_000, Graph: testGraph(t, "a"), EndMs: seconds}})
 		return err
 	})
 	ask("from_ms", func() error {
-		_, err := w.client.PreviewSchedule(t.Context(), connect.NewRequest(&apiv1.PreviewScheduleRequest{
+		_, err := w.client.PreviewSchedule(t.Context(), &apiv1.PreviewScheduleRequest{
 			What: &apiv1.PreviewScheduleRequest_Schedule{Schedule: &apiv1.Schedule{EveryMs: 60_000}}, FromMs: seconds,
-		}))
+		})
 		return err
 	})
 	ask("expires_ms", func() error {
-		_, err := w.client.CreateBatch(t.Context(), connect.NewRequest(&apiv1.CreateBatchRequest{ExpiresMs: seconds}))
+		_, err := w.client.CreateBatch(t.Context(), &apiv1.CreateBatchRequest{ExpiresMs: seconds})
 		return err
 	})
 	for name, err := range refusals {

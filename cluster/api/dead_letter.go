@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -22,10 +21,8 @@ const deadGroupsMax = 1000
 
 var _ = declare("ListDead", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListDead(
-	ctx context.Context, req *connect.Request[apiv1.ListDeadRequest],
-) (*connect.Response[apiv1.ListDeadResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDead, listDead)
+func (s *server) ListDead(ctx context.Context, req *apiv1.ListDeadRequest) (*apiv1.ListDeadResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListDead, listDead)
 }
 
 func listDead(v *fsm.View, q *apiv1.ListDeadRequest) (*apiv1.ListDeadResponse, error) {
@@ -62,9 +59,9 @@ func deadToken(token string) (after fsm.DeadToken, err error) {
 var _ = declare("ListDeadGroups", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListDeadGroups(
-	ctx context.Context, req *connect.Request[apiv1.ListDeadGroupsRequest],
-) (*connect.Response[apiv1.ListDeadGroupsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeadGroups, listDeadGroups)
+	ctx context.Context, req *apiv1.ListDeadGroupsRequest,
+) (*apiv1.ListDeadGroupsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListDeadGroups, listDeadGroups)
 }
 
 func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDeadGroupsResponse, error) {
@@ -103,8 +100,8 @@ var _ = declare("StartRedrive", policy{
 })
 
 func (s *server) StartRedrive(
-	ctx context.Context, req *connect.Request[apiv1.StartRedriveRequest],
-) (*connect.Response[apiv1.StartRedriveResponse], error) {
+	ctx context.Context, req *apiv1.StartRedriveRequest,
+) (*apiv1.StartRedriveResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartRedrive,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
 			id, err := redriveID(q.GetId())
@@ -137,9 +134,7 @@ var _ = declare("StopRedrive", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, queues: stopRedriveQueues,
 })
 
-func (s *server) StopRedrive(
-	ctx context.Context, req *connect.Request[apiv1.StopRedriveRequest],
-) (*connect.Response[apiv1.StopRedriveResponse], error) {
+func (s *server) StopRedrive(ctx context.Context, req *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StopRedrive,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
 			id, err := convert.ParseJobID(q.GetId())
@@ -158,9 +153,9 @@ func (s *server) StopRedrive(
 var _ = declare("ListRedrives", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListRedrives(
-	ctx context.Context, req *connect.Request[apiv1.ListRedrivesRequest],
-) (*connect.Response[apiv1.ListRedrivesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRedrives, listRedrives)
+	ctx context.Context, req *apiv1.ListRedrivesRequest,
+) (*apiv1.ListRedrivesResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListRedrives, listRedrives)
 }
 
 func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrivesResponse, error) {
@@ -185,9 +180,7 @@ func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrive
 
 var _ = declare("DiscardJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) DiscardJob(
-	ctx context.Context, req *connect.Request[apiv1.DiscardJobRequest],
-) (*connect.Response[apiv1.DiscardJobResponse], error) {
+func (s *server) DiscardJob(ctx context.Context, req *apiv1.DiscardJobRequest) (*apiv1.DiscardJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DiscardJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DiscardJobRequest) (*apiv1.DiscardJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())

@@ -25,19 +25,17 @@ var _ = declare("ExplainTask", policy{roles: authz.Read, scope: authz.Namespace}
 
 // ExplainTask says why a task has not finished. Without a leader, it answers from this node's
 // state.
-func (s *server) ExplainTask(
-	ctx context.Context, req *connect.Request[apiv1.ExplainTaskRequest],
-) (*connect.Response[apiv1.ExplainTaskResponse], error) {
+func (s *server) ExplainTask(ctx context.Context, req *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {
 	short, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	res, err := onLeader(short, s, req, apiv1connect.FanfoldClient.ExplainTask, s.explainTask)
-	if err == nil || req.Header().Get(authz.ForwardedHeader) != "" || ctx.Err() != nil || !noQuorum(err) {
+	if err == nil || isForwarded(ctx) || ctx.Err() != nil || !noQuorum(err) {
 		return res, err
 	}
-	if denied := s.authorize(ctx, req.Msg); denied != nil { // a caller that cannot be checked gets NO_LEADER too
+	if denied := s.authorize(ctx, req); denied != nil { // a caller that cannot be checked gets NO_LEADER too
 		return nil, s.fail(denied)
 	}
-	stale, viewErr := withView(ctx, s, req.Msg, explainTask)
+	stale, viewErr := withView(ctx, s, req, explainTask)
 	var refusal *fsm.Refusal
 	switch {
 	case errors.Is(viewErr, fsm.ErrNotFound), errors.As(viewErr, &refusal) && refusal.Code == fsm.CodeNotFound:
@@ -50,7 +48,7 @@ func (s *server) ExplainTask(
 		"node %s sees no leader with a quorum: no task starts or finishes until one is elected. The following "+
 			"is this node's last known state", s.host.Status().NodeID)}},
 		stale.Reasons...)
-	return connect.NewResponse(stale), nil
+	return stale, nil
 }
 
 // noQuorum reports whether err means that there is no leader, or that it did not respond in time.

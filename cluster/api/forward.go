@@ -23,23 +23,23 @@ import (
 )
 
 // method is a method expression of FanfoldClient for a unary call.
-type method[Q, R any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Q]) (*connect.Response[R], error)
+type method[Q, R any] func(apiv1connect.FanfoldClient, context.Context, *Q) (*R, error)
 
 // onLeader authorizes a unary call and runs it on the leader. If this node leads, it calls the
 // handler (here). Otherwise it forwards the call with the client method (there).
-func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R],
-	here func(context.Context, *engine.Engine, *Q) (*R, error)) (*connect.Response[R], error) {
+func onLeader[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, R],
+	here func(context.Context, *engine.Engine, *Q) (*R, error)) (*R, error) {
 	// Check leadership first: authorize leaves some checks to the leader, and the node could be
 	// elected in between.
 	eng, leading := s.host.Leading()
-	msg := any(req.Msg).(proto.Message)
+	msg := any(req).(proto.Message)
 	if err := s.authorize(ctx, msg); err != nil {
 		return nil, s.fail(err)
 	}
-	if err := s.checkFields(ctx, msg, req.Header(), leading); err != nil {
+	if err := s.checkFields(ctx, msg, leading); err != nil {
 		return nil, err
 	}
-	end, err := s.beginPoll(ctx, req.Msg)
+	end, err := s.beginPoll(ctx, req)
 	if err != nil {
 		return nil, s.fail(err)
 	}
@@ -48,7 +48,7 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 		return forward(ctx, s, req, there)
 	}
 	began := time.Now()
-	res, err := here(s.withAuditEvent(ctx, msg), eng, req.Msg)
+	res, err := here(s.withAuditEvent(ctx, msg), eng, req)
 	if errors.Is(err, engine.ErrNotLeader) { // deposed before anything was proposed
 		return forward(ctx, s, req, there)
 	}
@@ -58,28 +58,28 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 // serveRead answers a unary read from a view of the state. The read is linearizable on the leader,
 // unless stale is set or the leader might ignore one of its fields; then it uses this node's state,
 // however old.
-func serveRead[Q any, R any](ctx context.Context, s *server, req *connect.Request[Q], stale bool, there method[Q, R],
-	read func(*fsm.View, *Q) (*R, error)) (*connect.Response[R], error) {
-	msg := any(req.Msg).(proto.Message)
+func serveRead[Q any, R any](ctx context.Context, s *server, req *Q, stale bool, there method[Q, R],
+	read func(*fsm.View, *Q) (*R, error)) (*R, error) {
+	msg := any(req).(proto.Message)
 	if stale || s.earlyField(msg, newer.ServeLocally) != nil {
 		if err := s.authorize(ctx, msg); err != nil {
 			return nil, s.fail(err)
 		}
 		_, leading := s.host.Leading()
-		if err := s.checkFields(ctx, msg, req.Header(), leading); err != nil {
+		if err := s.checkFields(ctx, msg, leading); err != nil {
 			return nil, err
 		}
-		res, err := withView(ctx, s, req.Msg, read)
+		res, err := withView(ctx, s, req, read)
 		if err != nil {
 			return nil, s.fail(err)
 		}
-		return connect.NewResponse(res), nil
+		return res, nil
 	}
 	return onLeader(ctx, s, req, there, func(ctx context.Context, eng *engine.Engine, q *Q) (*R, error) {
 		if _, err := eng.ReadIndex(ctx); err != nil {
@@ -167,25 +167,27 @@ func (p *peers) client(address string) apiv1connect.FanfoldClient {
 }
 
 // forward sends a unary call to the leader, unless it has already been forwarded.
-func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R]) (*connect.Response[R], error) {
+func forward[Q, R any](ctx context.Context, s *server, req *Q, there method[Q, R]) (*R, error) {
 	leader, known := s.host.LeaderAPI()
-	if !known || req.Header().Get(authz.ForwardedHeader) != "" {
+	if !known || isForwarded(ctx) {
 		return nil, wireError(s.notLeader())
-	}
-	out := connect.NewRequest(req.Msg)
-	if err := s.markForwarded(ctx, out.Header(), leader); err != nil {
-		return nil, s.fail(err)
-	}
-	if namespace := req.Header().Get(wire.NamespaceHeader); namespace != "" {
-		out.Header().Set(wire.NamespaceHeader, namespace)
 	}
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
-	res, err := there(s.peers.client(leader), call, out)
+	call, out := connect.NewClientContext(call)
+	if err := s.markForwarded(ctx, out.RequestHeader(), leader); err != nil {
+		return nil, s.fail(err)
+	}
+	for _, name := range []string{wire.NamespaceHeader, verifyLeaderHeader} {
+		if value := requestHeader(ctx).Get(name); value != "" {
+			out.RequestHeader().Set(name, value)
+		}
+	}
+	res, err := there(s.peers.client(leader), call, req)
 	if err != nil {
 		return nil, s.forwardFailed(ctx, leader, err)
 	}
-	return connect.NewResponse(res.Msg), nil
+	return res, nil
 }
 
 // markForwarded prepares the headers of a request that is forwarded or relayed to an address for the

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/fsm"
@@ -20,21 +18,20 @@ import (
 func TestForward_AFollowerAnswersUnaryCallsThroughTheLeader(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.other, `1`)
-	res, err := w.other.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id}))
-	if err != nil || res.Msg.GetJob().GetState() != "RUNNING" {
+	res, err := w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id})
+	if err != nil || res.GetJob().GetState() != "RUNNING" {
 		t.Fatalf("%v, %v", res, err)
 	}
-	_, err = w.other.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id}))
+	_, err = w.other.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
 	wantCode(t, err, "NOT_ENDED") // the leader's error, with its detail
 }
 
 func TestForward_AnUploadIsChargedToItsNamespace(t *testing.T) {
 	w := newServerWorld(t)
 	w.submit(w.other, `1`)
-	req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: make([]byte, convert.BlobIDBytes), Data: make([]byte, convert.InlineMax)})
-	req.Header().Set(wire.NamespaceHeader, "loud")
-	for ; req.Msg.Index < 4; req.Msg.Index++ {
-		if _, err := w.other.PutChunk(t.Context(), req); err != nil {
+	req := &apiv1.PutChunkRequest{Blob: make([]byte, convert.BlobIDBytes), Data: make([]byte, convert.InlineMax)}
+	for ; req.Index < 4; req.Index++ {
+		if _, err := w.other.PutChunk(wire.WithHeader(t.Context(), wire.NamespaceHeader, "loud"), req); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -57,13 +54,13 @@ func TestForward_ACallIsPassedOnOnce(t *testing.T) {
 	address := w.follower.url[len("http://"):]
 	w.leader.eng.Store(nil) // each takes the other for the leader
 	w.leader.leader.Store(&address)
-	_, err := w.other.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{}))
+	_, err := w.other.ListJobs(t.Context(), &apiv1.ListJobsRequest{})
 	wantCode(t, err, "NOT_LEADER")
 }
 
 func TestForward_AFollowerRelaysStreams(t *testing.T) {
 	w := newServerWorld(t)
-	worker := &testWorker{t: t, stream: w.other.Work(t.Context())}
+	worker := &testWorker{t: t, stream: opened(w.other.Work(t.Context()))}
 	worker.send(&apiv1.WorkRequest{Hello: testHello(1)})
 	if worker.receive().GetWelcome().GetSession() == 0 {
 		t.Fatal("no welcome")
@@ -75,7 +72,7 @@ func TestForward_AFollowerRelaysStreams(t *testing.T) {
 		t.Fatalf("%v, %v", res, err)
 	}
 	if err := receiveAll(w.other.ReadValue(t.Context(),
-		connect.NewRequest(&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}))); err != nil {
+		&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}})); err != nil {
 		t.Fatal(err)
 	}
 	w.endTerm()
@@ -91,11 +88,11 @@ func TestForward_StaleReadsAreServedLocally(t *testing.T) {
 	id := w.submit(w.client, `1`)
 	w.follower.leader.Store(nil)
 	w.leader.eng.Store(nil)
-	res, err := w.other.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, Consistency: apiv1.Consistency_CONSISTENCY_STALE}))
-	if err != nil || res.Msg.GetJob().GetState() != "RUNNING" || res.Msg.GetIndex() == 0 {
+	res, err := w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id, Consistency: apiv1.Consistency_CONSISTENCY_STALE})
+	if err != nil || res.GetJob().GetState() != "RUNNING" || res.GetIndex() == 0 {
 		t.Fatalf("%v, %v", res, err)
 	}
-	_, err = w.other.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id}))
+	_, err = w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id})
 	if info := wantCode(t, err, "NO_LEADER"); info.GetRetryAfterMs() == 0 {
 		t.Fatal("no retry hint")
 	}
@@ -108,7 +105,7 @@ func TestForward_ALeaderThatCannotBeReachedIsNoLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.follower.leader.Store(&unused[0])
-	_, err = w.other.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: "x"}))
+	_, err = w.other.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: "x"})
 	wantCode(t, err, "NO_LEADER")
 }
 
@@ -120,7 +117,7 @@ func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 	defer old.Close()
 	address := old.Listener.Addr().String()
 	w.follower.leader.Store(&address)
-	_, err := w.other.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{}))
+	_, err := w.other.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{})
 	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "older version") {
 		t.Error(info.GetMessage())
 	}
@@ -132,7 +129,7 @@ func TestForward_AFollowerRejectsResendBeforeTheUpgrade(t *testing.T) {
 	retry := &apiv1.RetryJobRequest{Id: w.submit(w.client, `1`), From: "price", Resend: true}
 	leader := w.followStandIn()
 	leader.version.Store(fsm.VersionMessages - 1)
-	_, err := w.other.RetryJob(t.Context(), connect.NewRequest(retry))
+	_, err := w.other.RetryJob(t.Context(), retry)
 	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "sending changed messages") {
 		t.Error(info.GetMessage())
 	}
@@ -160,6 +157,6 @@ func TestForward_AConnectionThatBreaksLeavesTheOutcomeUnknown(t *testing.T) {
 	}()
 	deaf := l.Addr().String()
 	w.follower.leader.Store(&deaf)
-	_, err = w.other.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: "x"}))
+	_, err = w.other.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: "x"})
 	wantCode(t, err, "OUTCOME_UNKNOWN")
 }

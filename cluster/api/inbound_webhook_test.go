@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/api/internal/inbound"
@@ -31,11 +29,11 @@ const hookSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
 func (w *serverWorld) setSource(name, scheme, secret string, events ...string) {
 	w.t.Helper()
-	_, err := w.other.SetWebhook(w.t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{
+	_, err := w.other.SetWebhook(w.t.Context(), &apiv1.SetWebhookRequest{
 		Name:    &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: name}},
 		Source:  &apiv1.WebhookSource{Scheme: scheme, Graph: testGraph(w.t, "a"), Events: events},
 		Secrets: []string{secret},
-	}))
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -112,11 +110,11 @@ func TestHooks_AMessageBecomesOneJobOnAnyNode(t *testing.T) {
 	if status != http.StatusAccepted || !strings.Contains(w.input(answer["job"].(string)), large) {
 		t.Fatalf("a large message: %d %v", status, answer)
 	}
-	res, err := w.client.ListWebhooks(t.Context(), connect.NewRequest(&apiv1.ListWebhooksRequest{}))
+	res, err := w.client.ListWebhooks(t.Context(), &apiv1.ListWebhooksRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := res.Msg.GetSources()[0]
+	s := res.GetSources()[0]
 	if s.GetReceived() != 2 || s.GetDuplicates() != 2 || s.GetSecrets() != 1 || strings.Contains(s.String(), "MfKQ9r8") {
 		t.Errorf("source %v", s)
 	}
@@ -128,10 +126,10 @@ func TestHooks_EveryNameHasItsAddress(t *testing.T) {
 	names := []string{"payments", "acme/eu", "acme", "eu/payments", ".", "..", "a/../b", "a//b", "/", "-_.A9"}
 	for _, ns := range names {
 		for _, name := range names {
-			if _, err := w.client.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{
+			if _, err := w.client.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
 				Name:   &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Source{Source: name}},
 				Source: &apiv1.WebhookSource{Scheme: webhook.Standard, Graph: testGraph(t, "a")}, Secrets: []string{hookSecret},
-			})); err != nil {
+			}); err != nil {
 				t.Errorf("%q %q: %v", ns, name, err)
 				continue
 			}
@@ -260,8 +258,8 @@ func TestHooks_APausedSourceAsksToComeAgain(t *testing.T) {
 	w.setSource("s", webhook.Standard, hookSecret)
 	change := func(what string) {
 		t.Helper()
-		if _, err := w.client.ChangeWebhook(t.Context(), connect.NewRequest(&apiv1.ChangeWebhookRequest{
-			Name: &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "s"}}, Change: what})); err != nil {
+		if _, err := w.client.ChangeWebhook(t.Context(), &apiv1.ChangeWebhookRequest{
+			Name: &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "s"}}, Change: what}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -288,10 +286,10 @@ func TestHooks_ARotatedSecretStaysLiveOnce(t *testing.T) {
 	w.setSource("s", webhook.Standard, hookSecret)
 	rotate := func() {
 		_, text := webhook.NewSecret()
-		if _, err := w.client.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{
+		if _, err := w.client.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
 			Name:   &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "s"}},
 			Source: &apiv1.WebhookSource{Scheme: webhook.Standard, Graph: testGraph(t, "a")}, Secrets: []string{text}, Rotate: true,
-		})); err != nil {
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -367,10 +365,10 @@ func githubSum(secret, body string) string {
 func TestHooks_AMessageIsASignal(t *testing.T) {
 	w := upgraded(t)
 	job, _ := w.asking("") // waits for nothing in particular
-	if _, err := w.other.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{
+	if _, err := w.other.SetWebhook(t.Context(), &apiv1.SetWebhookRequest{
 		Name: &apiv1.WebhookName{Kind: &apiv1.WebhookName_Source{Source: "bank"}}, Secrets: []string{hookSecret},
 		Source: &apiv1.WebhookSource{Scheme: webhook.Standard, Signal: "go", About: "/data/order"},
-	})); err != nil {
+	}); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []struct {
@@ -389,8 +387,8 @@ func TestHooks_AMessageIsASignal(t *testing.T) {
 		`{"data":{"order":7},"x":"`+strings.Repeat("x", convert.InlineMax)+`"}`); status != http.StatusRequestEntityTooLarge {
 		t.Errorf("too large: %d %v", status, answer)
 	}
-	if got, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: job})); err != nil ||
-		got.Msg.GetJob().GetState() != "RUNNING" {
+	if got, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: job}); err != nil ||
+		got.GetJob().GetState() != "RUNNING" {
 		t.Errorf("a job that waits for another subject: %v, %v", got, err)
 	}
 }

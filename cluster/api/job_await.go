@@ -400,9 +400,7 @@ var _ = declare("PollJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 // PollJobs is the long-polling form of AwaitJobs. It returns the first batch of results, or none if
 // the wait times out.
-func (s *server) PollJobs(
-	ctx context.Context, req *connect.Request[apiv1.PollJobsRequest],
-) (*connect.Response[apiv1.AwaitJobsResponse], error) {
+func (s *server) PollJobs(ctx context.Context, req *apiv1.PollJobsRequest) (*apiv1.AwaitJobsResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PollJobs, s.pollJobs)
 }
 

@@ -22,9 +22,9 @@ import (
 
 func await(
 	t *testing.T, client apiv1connect.FanfoldClient, ids ...string,
-) *connect.BidiStreamForClient[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse] {
+) *connect.BidiStreamForClientSimple[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse] {
 	t.Helper()
-	s := client.AwaitJobs(t.Context())
+	s := opened(client.AwaitJobs(t.Context()))
 	if err := s.Send(&apiv1.AwaitJobsRequest{Ids: ids}); err != nil && !errors.Is(err, io.EOF) { // EOF: Receive says why
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func await(
 }
 
 // results reads n results of a stream.
-func results(t *testing.T, s *connect.BidiStreamForClient[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse], n int) map[string]*apiv1.JobResult {
+func results(t *testing.T, s *connect.BidiStreamForClientSimple[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse], n int) map[string]*apiv1.JobResult {
 	t.Helper()
 	all := map[string]*apiv1.JobResult{}
 	for len(all) < n {
@@ -65,7 +65,7 @@ func TestAwaitJobs_EachIdIsAnsweredOnce(t *testing.T) {
 		first["rubbish"].GetRefused().GetCode() != "INVALID" {
 		t.Fatalf("%v", first)
 	}
-	if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: canceled, Reason: "no"})); err != nil {
+	if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: canceled, Reason: "no"}); err != nil {
 		t.Fatal(err)
 	}
 	if r := results(t, s, 1)[canceled]; r.GetState() != "CANCELED" || r.GetError().GetMessage() != "no" {
@@ -104,7 +104,7 @@ func TestAwaitJobs_WhatIsAnsweredNeedsNoPlace(t *testing.T) {
 func TestAwaitJobs_OfAnotherNamespaceIsRefusedAtOnce(t *testing.T) {
 	w := newServerWorld(t)
 	running := w.submit(w.client, `1`)
-	s := w.client.AwaitJobs(t.Context())
+	s := opened(w.client.AwaitJobs(t.Context()))
 	if err := s.Send(&apiv1.AwaitJobsRequest{Ids: []string{running}, Namespace: "other"}); err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestWatchJob_SendsTheStateAtOnceAndItsEnd(t *testing.T) {
 	worker, _ := w.work(testHello(1))
 	id := w.submit(w.client, `1`)
 	a := worker.assignment()
-	s, err := w.client.WatchJob(t.Context(), connect.NewRequest(&apiv1.WatchJobRequest{Id: id, IntervalMs: 3_600_000}))
+	s, err := w.client.WatchJob(t.Context(), &apiv1.WatchJobRequest{Id: id, IntervalMs: 3_600_000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestWatchJob_SendsNoStatusTwice(t *testing.T) {
 	worker, _ := w.work(testHello(1))
 	id := w.submit(w.client, `1`)
 	a := worker.assignment()
-	s, err := w.client.WatchJob(t.Context(), connect.NewRequest(&apiv1.WatchJobRequest{Id: id, IntervalMs: 1}))
+	s, err := w.client.WatchJob(t.Context(), &apiv1.WatchJobRequest{Id: id, IntervalMs: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,13 +176,13 @@ func TestWatchJob_SendsNoStatusTwice(t *testing.T) {
 	worker.send(&apiv1.WorkRequest{Logs: []*apiv1.TaskLog{{Fence: a.GetFence(), Task: a.GetTask(), Lines: []*apiv1.LogLine{{Text: "a line"}}}}})
 	after := uint64(0)
 	for _, lines := range []int{1, 0} { // the second call stays for longer than the watcher's interval
-		res, err := w.client.ListLogs(t.Context(), connect.NewRequest(&apiv1.ListLogsRequest{
+		res, err := w.client.ListLogs(t.Context(), &apiv1.ListLogsRequest{
 			Id: id, After: after, WaitMs: 2 * watchMin.Milliseconds() * int64(2-lines),
-		}))
-		if err != nil || lines != len(res.Msg.GetEntries()) {
+		})
+		if err != nil || lines != len(res.GetEntries()) {
 			t.Fatalf("%v, %v; want %d lines", res, err, lines)
 		}
-		after = res.Msg.GetNext()
+		after = res.GetNext()
 	}
 	worker.send(result(a, `1`))
 	if !s.Receive() || s.Msg().GetJob().GetState() != "SUCCESS" {
@@ -197,7 +197,7 @@ func TestStreams_EndWithTheTermAndNameTheLeader(t *testing.T) {
 	worker.assignment()
 	s := await(t, w.client, id)
 	s.ResponseHeader() // a call that arrived after the end of the term would be forwarded instead
-	watch, err := w.client.WatchJob(t.Context(), connect.NewRequest(&apiv1.WatchJobRequest{Id: id}))
+	watch, err := w.client.WatchJob(t.Context(), &apiv1.WatchJobRequest{Id: id})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 		t.Fatal(err)
 	}
 	ended := func() []fsm.Finished {
-		if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: text})); err != nil {
+		if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: text}); err != nil {
 			t.Fatal(err)
 		}
 		select {
@@ -258,7 +258,7 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 		return all
 	}
 	first := ended()
-	if _, err := w.client.RetryJob(t.Context(), connect.NewRequest(&apiv1.RetryJobRequest{Id: text})); err != nil {
+	if _, err := w.client.RetryJob(t.Context(), &apiv1.RetryJobRequest{Id: text}); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.sendFinished(t.Context(), nil, first); err != nil { // there is nothing to send
@@ -271,8 +271,8 @@ func TestAwaitJobs_AJobThatIsRetriedBeforeItsEndIsToldIsWaitedForAgain(t *testin
 func TestAwaitJobs_WhoWaitsHearsTheEndOfAPurgedJob(t *testing.T) {
 	testrun.Slow(t)
 	w := newServerWorld(t)
-	if _, err := w.client.SetQueue(t.Context(), connect.NewRequest(&apiv1.SetQueueRequest{Name: &apiv1.QueueName{Queue: "default"},
-		Settings: &apiv1.QueueSettings{Canceled: &apiv1.Retention{AgeMs: 1}}})); err != nil {
+	if _, err := w.client.SetQueue(t.Context(), &apiv1.SetQueueRequest{Name: &apiv1.QueueName{Queue: "default"},
+		Settings: &apiv1.QueueSettings{Canceled: &apiv1.Retention{AgeMs: 1}}}); err != nil {
 		t.Fatal(err)
 	}
 	ids := make([]string, 300)
@@ -284,7 +284,7 @@ func TestAwaitJobs_WhoWaitsHearsTheEndOfAPurgedJob(t *testing.T) {
 	var calls sync.WaitGroup
 	for _, id := range ids {
 		calls.Go(func() {
-			if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id})); err != nil {
+			if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id}); err != nil {
 				t.Error(err)
 			}
 		})

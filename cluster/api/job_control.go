@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
@@ -35,9 +33,7 @@ func (s *server) requireJobControl() error {
 
 var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) CancelJob(
-	ctx context.Context, req *connect.Request[apiv1.CancelJobRequest],
-) (*connect.Response[apiv1.CancelJobResponse], error) {
+func (s *server) CancelJob(ctx context.Context, req *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
 			if len(q.GetReason()) > convert.ReasonMax {
@@ -61,12 +57,10 @@ func (s *server) CancelJob(
 
 var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) RetryJob(
-	ctx context.Context, req *connect.Request[apiv1.RetryJobRequest],
-) (*connect.Response[apiv1.RetryJobResponse], error) {
-	if req.Msg.GetResend() && req.Msg.GetFrom() == "" {
+func (s *server) RetryJob(ctx context.Context, req *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+	if req.GetResend() && req.GetFrom() == "" {
 		err := convert.Invalid("resend needs an entry to retry from")
-		return nil, s.fail(cmp.Or(s.authorize(ctx, req.Msg), err))
+		return nil, s.fail(cmp.Or(s.authorize(ctx, req), err))
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
@@ -92,9 +86,7 @@ func (s *server) RetryJob(
 
 var _ = declare("StartJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) StartJob(
-	ctx context.Context, req *connect.Request[apiv1.StartJobRequest],
-) (*connect.Response[apiv1.StartJobResponse], error) {
+func (s *server) StartJob(ctx context.Context, req *apiv1.StartJobRequest) (*apiv1.StartJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartJobRequest) (*apiv1.StartJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -112,9 +104,7 @@ func (s *server) StartJob(
 
 var _ = declare("PurgeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) PurgeJob(
-	ctx context.Context, req *connect.Request[apiv1.PurgeJobRequest],
-) (*connect.Response[apiv1.PurgeJobResponse], error) {
+func (s *server) PurgeJob(ctx context.Context, req *apiv1.PurgeJobRequest) (*apiv1.PurgeJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeJobRequest) (*apiv1.PurgeJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -129,9 +119,7 @@ func (s *server) PurgeJob(
 
 var _ = declare("RetryNow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) RetryNow(
-	ctx context.Context, req *connect.Request[apiv1.RetryNowRequest],
-) (*connect.Response[apiv1.RetryNowResponse], error) {
+func (s *server) RetryNow(ctx context.Context, req *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryNow,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -150,9 +138,7 @@ func (s *server) RetryNow(
 
 var _ = declare("PauseJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) PauseJob(
-	ctx context.Context, req *connect.Request[apiv1.PauseJobRequest],
-) (*connect.Response[apiv1.PauseJobResponse], error) {
+func (s *server) PauseJob(ctx context.Context, req *apiv1.PauseJobRequest) (*apiv1.PauseJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseJobRequest) (*apiv1.PauseJobResponse, error) {
 			if len(q.GetReason()) > convert.ReasonMax {
@@ -170,9 +156,7 @@ func (s *server) PauseJob(
 
 var _ = declare("ResumeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: singleJob})
 
-func (s *server) ResumeJob(
-	ctx context.Context, req *connect.Request[apiv1.ResumeJobRequest],
-) (*connect.Response[apiv1.ResumeJobResponse], error) {
+func (s *server) ResumeJob(ctx context.Context, req *apiv1.ResumeJobRequest) (*apiv1.ResumeJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeJobRequest) (*apiv1.ResumeJobResponse, error) {
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
@@ -187,9 +171,7 @@ func (s *server) ResumeJob(
 
 var _ = declare("SetMap", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
-func (s *server) SetMap(
-	ctx context.Context, req *connect.Request[apiv1.SetMapRequest],
-) (*connect.Response[apiv1.SetMapResponse], error) {
+func (s *server) SetMap(ctx context.Context, req *apiv1.SetMapRequest) (*apiv1.SetMapResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetMap,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetMapRequest) (*apiv1.SetMapResponse, error) {
 			if q.MaxParallel == nil && q.Tolerate == nil {
@@ -208,9 +190,7 @@ func (s *server) SetMap(
 var _ = declare("ChangeInput", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
 // ChangeInput replaces the input of a job, or of one of its waiting tasks.
-func (s *server) ChangeInput(
-	ctx context.Context, req *connect.Request[apiv1.ChangeInputRequest],
-) (*connect.Response[apiv1.ChangeInputResponse], error) {
+func (s *server) ChangeInput(ctx context.Context, req *apiv1.ChangeInputRequest) (*apiv1.ChangeInputResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ChangeInput,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ChangeInputRequest) (*apiv1.ChangeInputResponse, error) {
 			input, err := convert.ParseValue("the input", q.GetInput())

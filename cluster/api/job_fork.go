@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
@@ -20,9 +19,7 @@ import (
 var _ = declare("ForkJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: checkedByHandler})
 
 // ForkJob creates a job that resumes from a step of another.
-func (s *server) ForkJob(
-	ctx context.Context, req *connect.Request[apiv1.ForkJobRequest],
-) (*connect.Response[apiv1.ForkJobResponse], error) {
+func (s *server) ForkJob(ctx context.Context, req *apiv1.ForkJobRequest) (*apiv1.ForkJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ForkJob, s.forkJob)
 }
 
@@ -141,9 +138,9 @@ var _ = declare("PreviewRerun", policy{roles: authz.Operate, scope: authz.Namesp
 // PreviewRerun is the dry run of RetryJob and ForkJob. It is a method of its own because an older
 // node would ignore a dry-run field and perform the retry.
 func (s *server) PreviewRerun(
-	ctx context.Context, req *connect.Request[apiv1.PreviewRerunRequest],
-) (*connect.Response[apiv1.PreviewRerunResponse], error) {
-	if req.Msg.GetFork() != nil {
+	ctx context.Context, req *apiv1.PreviewRerunRequest,
+) (*apiv1.PreviewRerunResponse, error) {
+	if req.GetFork() != nil {
 		return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PreviewRerun, s.previewFork)
 	}
 	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewRerun, s.previewRetry)

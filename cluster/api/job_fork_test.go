@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -20,7 +18,7 @@ type rerunWorld struct{ *serverWorld }
 
 func newRerunWorld(t *testing.T) rerunWorld {
 	w := rerunWorld{newServerWorld(t)}
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -28,29 +26,29 @@ func newRerunWorld(t *testing.T) rerunWorld {
 
 func (w rerunWorld) start(options *apiv1.JobOptions) string {
 	w.t.Helper()
-	res, err := w.client.SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
-		{Graph: []byte(twoSteps), Input: &apiv1.Value{Inline: []byte("1")}, Options: options}}}))
-	if err != nil || res.Msg.GetResults()[0].GetError() != nil {
+	res, err := w.client.SubmitJobs(w.t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
+		{Graph: []byte(twoSteps), Input: &apiv1.Value{Inline: []byte("1")}, Options: options}}})
+	if err != nil || res.GetResults()[0].GetError() != nil {
 		w.t.Fatalf("%v, %v", res, err)
 	}
-	return res.Msg.GetResults()[0].GetId()
+	return res.GetResults()[0].GetId()
 }
 
 func (w rerunWorld) cancel(id string) {
 	w.t.Helper()
-	if _, err := w.client.CancelJob(w.t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id})); err != nil {
+	if _, err := w.client.CancelJob(w.t.Context(), &apiv1.CancelJobRequest{Id: id}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
 // preview asks the follower, which must forward the call.
 func (w rerunWorld) preview(id string, fork *apiv1.ForkPreview) (string, error) {
-	res, err := w.other.PreviewRerun(w.t.Context(), connect.NewRequest(&apiv1.PreviewRerunRequest{Id: id, Fork: fork}))
+	res, err := w.other.PreviewRerun(w.t.Context(), &apiv1.PreviewRerunRequest{Id: id, Fork: fork})
 	if err != nil {
 		return "", err
 	}
 	var plan []string
-	for _, s := range res.Msg.GetSteps() {
+	for _, s := range res.GetSteps() {
 		plan = append(plan, s.GetName()+":"+s.GetAction())
 	}
 	return strings.Join(plan, " "), nil
@@ -83,8 +81,8 @@ func TestPreviewRerun_ListsStepsAndChangesNothing(t *testing.T) {
 			t.Errorf("fork %v: %q, %v; want %q", c.fork, got, err, c.want)
 		}
 	}
-	res, err := w.client.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{}))
-	if err != nil || len(res.Msg.GetJobs()) != 1 || res.Msg.GetJobs()[0].GetState() != "CANCELED" {
+	res, err := w.client.ListJobs(t.Context(), &apiv1.ListJobsRequest{})
+	if err != nil || len(res.GetJobs()) != 1 || res.GetJobs()[0].GetState() != "CANCELED" {
 		t.Errorf("after the dry runs: %v, %v", res, err)
 	}
 }
@@ -99,7 +97,7 @@ func TestPreviewRerun_IsRejectedLikeTheRetry(t *testing.T) {
 		running: "NOT_ENDED", displaced: "EXISTS", "01ARZ3NDEKTSV4RRFFQ69G5FAV": "NOT_FOUND", "x": "INVALID",
 	} {
 		_, dry := w.preview(id, nil)
-		_, actual := w.client.RetryJob(t.Context(), connect.NewRequest(&apiv1.RetryJobRequest{Id: id}))
+		_, actual := w.client.RetryJob(t.Context(), &apiv1.RetryJobRequest{Id: id})
 		wantSameRefusal(t, dry, actual, code)
 	}
 }
@@ -118,8 +116,8 @@ func TestPreviewRerun_IsRejectedLikeTheFork(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			_, dry := w.preview(id, c.fork)
-			_, actual := w.client.ForkJob(t.Context(), connect.NewRequest(&apiv1.ForkJobRequest{
-				Id: id, From: c.fork.GetFrom(), Input: c.fork.GetInput(), Results: c.fork.GetResults()}))
+			_, actual := w.client.ForkJob(t.Context(), &apiv1.ForkJobRequest{
+				Id: id, From: c.fork.GetFrom(), Input: c.fork.GetInput(), Results: c.fork.GetResults()})
 			wantSameRefusal(t, dry, actual, c.code)
 		})
 	}

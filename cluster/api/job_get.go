@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/capacity"
@@ -28,10 +26,8 @@ const waitMax = time.Minute
 var _ = declare("GetJob", policy{roles: authz.Read, scope: authz.Namespace})
 
 // GetJob reads a job. With wait_ms, it blocks until the job has finished or the wait is over.
-func (s *server) GetJob(
-	ctx context.Context, req *connect.Request[apiv1.GetJobRequest],
-) (*connect.Response[apiv1.GetJobResponse], error) {
-	if isStale(req.Msg.GetConsistency()) {
+func (s *server) GetJob(ctx context.Context, req *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	if isStale(req.GetConsistency()) {
 		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.GetJob, s.jobReader(ctx))
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.GetJob, s.getJob)
@@ -278,9 +274,7 @@ var _ = declare("KnownJobs", policy{roles: authz.Read | authz.Work, scope: authz
 // KnownJobs returns those of the given jobs that exist in a namespace. Callers delete files based
 // on the response, so the read is always linearizable, and the response names the cluster and
 // namespace.
-func (s *server) KnownJobs(
-	ctx context.Context, req *connect.Request[apiv1.KnownJobsRequest],
-) (*connect.Response[apiv1.KnownJobsResponse], error) {
+func (s *server) KnownJobs(ctx context.Context, req *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse, error) {
 	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.KnownJobs, knownJobs)
 }
 
@@ -338,7 +332,7 @@ func stepActive(job *fsm.JobView, step string, stopping func() map[fsm.JobID]boo
 var _ = declare("FindJob", policy{roles: authz.Read, scope: authz.Namespace})
 
 // FindJob looks a job up by a key.
-func (s *server) FindJob(ctx context.Context, req *connect.Request[apiv1.FindJobRequest]) (*connect.Response[apiv1.FindJobResponse], error) {
+func (s *server) FindJob(ctx context.Context, req *apiv1.FindJobRequest) (*apiv1.FindJobResponse, error) {
 	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.FindJob, func(v *fsm.View, q *apiv1.FindJobRequest) (*apiv1.FindJobResponse, error) {
 		ns, err := convert.ParseNamespace(q.GetNamespace())
 		if err = cmp.Or(err, convert.CheckName("workflow", q.GetWorkflow()), convert.CheckName("key", q.GetKey())); err != nil {

@@ -3,8 +3,6 @@ package api
 import (
 	"context"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/find"
@@ -18,10 +16,8 @@ const previewBytes = 128
 
 var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListJobs(
-	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
-) (*connect.Response[apiv1.ListJobsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJobs,
+func (s *server) ListJobs(ctx context.Context, req *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListJobs,
 		func(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
 			return s.listJobs(ctx, v, q)
 		})

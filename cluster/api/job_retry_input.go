@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
@@ -23,8 +21,8 @@ var _ = declare("RetryJobWithInput",
 
 // RetryJobWithInput retries a job with a corrected input.
 func (s *server) RetryJobWithInput(
-	ctx context.Context, req *connect.Request[apiv1.RetryJobWithInputRequest],
-) (*connect.Response[apiv1.RetryJobResponse], error) {
+	ctx context.Context, req *apiv1.RetryJobWithInputRequest,
+) (*apiv1.RetryJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJobWithInput, s.retryJobWithInput)
 }
 

@@ -29,14 +29,14 @@ var _ = declare("WatchJob", policy{roles: authz.Read, scope: authz.Namespace})
 // WatchJob sends a job's status at once and after each change, at most once per interval, until the
 // job finishes. If the request names a view, it sends that instead.
 func (s *server) WatchJob(
-	ctx context.Context, req *connect.Request[apiv1.WatchJobRequest], stream *connect.ServerStream[apiv1.WatchJobResponse],
+	ctx context.Context, req *apiv1.WatchJobRequest, stream *connect.ServerStream[apiv1.WatchJobResponse],
 ) error {
-	if err := s.authorize(ctx, req.Msg); err != nil {
+	if err := s.authorize(ctx, req); err != nil {
 		return s.fail(err)
 	}
 	out, stop := withKeepAlives(ctx, stream)
 	defer stop()
-	return s.fail(untilDrained(ctx, func(ctx context.Context) error { return s.watchJob(ctx, req.Msg, out) }))
+	return s.fail(untilDrained(ctx, func(ctx context.Context) error { return s.watchJob(ctx, req, out) }))
 }
 
 func (s *server) watchJob(ctx context.Context, q *apiv1.WatchJobRequest, stream sender[apiv1.WatchJobResponse]) error {

@@ -42,12 +42,12 @@ func TestServer_JobRunsFromSubmitToResult(t *testing.T) {
 	if ack := worker.ack(); ack.GetAccepted() || ack.GetCode() != "STALE" {
 		t.Fatalf("another result: %v", ack)
 	}
-	res, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, WaitMs: 60_000, WithResult: true}))
+	res, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id, WaitMs: 60_000, WithResult: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res.Msg.GetJob().GetState() != "SUCCESS" || string(res.Msg.GetResult().GetResult()) != `[42]` || res.Msg.GetIndex() == 0 {
-		t.Fatalf("job %v", res.Msg)
+	if res.GetJob().GetState() != "SUCCESS" || string(res.GetResult().GetResult()) != `[42]` || res.GetIndex() == 0 {
+		t.Fatalf("job %v", res)
 	}
 }
 
@@ -72,12 +72,12 @@ func TestSubmitJobs_InvalidJobsAreRejectedIndividually(t *testing.T) {
 		{Graph: graph, NotBeforeMs: math.MaxInt64},
 		{Graph: graph, NotBeforeMs: -1},
 	}
-	res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: jobs}))
+	res, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: jobs})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, r := range res.Msg.GetResults() {
+	for _, r := range res.GetResults() {
 		switch {
 		case r.GetError() != nil:
 			got = append(got, r.GetError().GetCode())
@@ -94,8 +94,8 @@ func TestSubmitJobs_InvalidJobsAreRejectedIndividually(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatalf("-want +got\n%s", diff)
 	}
-	if res.Msg.GetIndex() == 0 || res.Msg.GetResults()[0].GetId() != id || len(res.Msg.GetResults()[10].GetId()) != 26 {
-		t.Fatalf("%v", res.Msg)
+	if res.GetIndex() == 0 || res.GetResults()[0].GetId() != id || len(res.GetResults()[10].GetId()) != 26 {
+		t.Fatalf("%v", res)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestSubmitStream_AnswersEachMessageOnAnyNode(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
 	for name, client := range map[string]apiv1connect.FanfoldClient{"leader": w.client, "follower": w.other} {
-		stream := client.SubmitStream(t.Context())
+		stream := opened(client.SubmitStream(t.Context()))
 		for n := range 3 {
 			jobs := make([]*apiv1.Job, n+1)
 			for i := range jobs {
@@ -134,29 +134,29 @@ func TestSubmitStream_AnswersEachMessageOnAnyNode(t *testing.T) {
 
 func TestSubmitJobs_ThatAreTooManyAreRefusedWhole(t *testing.T) {
 	w := newServerWorld(t)
-	_, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, convert.SubmitJobsMax+1)}))
+	_, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, convert.SubmitJobsMax+1)})
 	wantCode(t, err, "TOO_LARGE")
 }
 
 func TestGetJob_UnknownIdIsAnError(t *testing.T) {
 	w := newServerWorld(t)
-	_, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: ulid.Make().String(), WaitMs: 60_000}))
+	_, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: ulid.Make().String(), WaitMs: 60_000})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: "x"}))
+	_, err = w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: "x"})
 	wantCode(t, err, "INVALID")
 }
 
 func TestJobs_OfAnotherNamespaceAreNotFound(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.client, `1`)
-	_, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: "other"}))
+	_, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id, Namespace: "other"})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Namespace: "other"}))
+	_, err = w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id, Namespace: "other"})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id, Namespace: "other"}))
+	_, err = w.client.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id, Namespace: "other"})
 	wantCode(t, err, "NOT_FOUND")
-	err = receiveAll(w.client.ReadValue(t.Context(), connect.NewRequest(&apiv1.ReadValueRequest{Id: id, Namespace: "other",
-		What: &apiv1.ReadValueRequest_Input{Input: true}})))
+	err = receiveAll(w.client.ReadValue(t.Context(), &apiv1.ReadValueRequest{Id: id, Namespace: "other",
+		What: &apiv1.ReadValueRequest_Input{Input: true}}))
 	wantCode(t, err, "NOT_FOUND")
 }
 
@@ -174,31 +174,31 @@ func receiveAll(stream *connect.ServerStreamForClient[apiv1.ReadValueResponse], 
 func TestJobs_CancelRetryPurge(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.client, `1`)
-	_, err := w.client.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id}))
+	_, err := w.client.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
 	wantCode(t, err, "NOT_ENDED")
-	_, err = w.client.RetryJob(t.Context(), connect.NewRequest(&apiv1.RetryJobRequest{Id: id}))
+	_, err = w.client.RetryJob(t.Context(), &apiv1.RetryJobRequest{Id: id})
 	wantCode(t, err, "NOT_ENDED")
 	for range 2 {
-		res, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: "why not"}))
-		if err != nil || res.Msg.GetState() != "CANCELED" {
+		res, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id, Reason: "why not"})
+		if err != nil || res.GetState() != "CANCELED" {
 			t.Fatalf("cancel: %v, %v", res, err)
 		}
 	}
-	got, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, WithResult: true}))
-	if err != nil || got.Msg.GetJob().GetCancelReason() != "why not" || got.Msg.GetResult().GetError().GetMessage() != "why not" {
+	got, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id, WithResult: true})
+	if err != nil || got.GetJob().GetCancelReason() != "why not" || got.GetResult().GetError().GetMessage() != "why not" {
 		t.Fatalf("canceled job: %v, %v", got, err)
 	}
-	again, err := w.client.RetryJob(t.Context(), connect.NewRequest(&apiv1.RetryJobRequest{Id: id}))
-	if err != nil || again.Msg.GetState() != "RUNNING" {
+	again, err := w.client.RetryJob(t.Context(), &apiv1.RetryJobRequest{Id: id})
+	if err != nil || again.GetState() != "RUNNING" {
 		t.Fatalf("retry: %v, %v", again, err)
 	}
-	if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id})); err != nil {
+	if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.client.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id})); err != nil {
+	if _, err := w.client.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id}); err != nil {
 		t.Fatal(err)
 	}
-	_, err = w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id}))
+	_, err = w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id})
 	wantCode(t, err, "NOT_FOUND")
 }
 
@@ -211,14 +211,14 @@ func TestListJobs_PagesAreWholeAndNewestFirst(t *testing.T) {
 	var got []string
 	token := ""
 	for page := 0; ; page++ {
-		res, err := w.client.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{PageSize: 2, PageToken: token, State: "RUNNING"}))
+		res, err := w.client.ListJobs(t.Context(), &apiv1.ListJobsRequest{PageSize: 2, PageToken: token, State: "RUNNING"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, j := range res.Msg.GetJobs() {
+		for _, j := range res.GetJobs() {
 			got = append(got, j.GetId())
 		}
-		if token = res.Msg.GetNextPageToken(); token == "" {
+		if token = res.GetNextPageToken(); token == "" {
 			break
 		}
 	}
@@ -226,7 +226,7 @@ func TestListJobs_PagesAreWholeAndNewestFirst(t *testing.T) {
 		t.Fatalf("-want +got\n%s", diff)
 	}
 	for _, bad := range []*apiv1.ListJobsRequest{{State: "DONE"}, {PageSize: convert.PageMax + 1}, {PageToken: "x"}, {Namespace: "\x00"}} {
-		_, err := w.client.ListJobs(t.Context(), connect.NewRequest(bad))
+		_, err := w.client.ListJobs(t.Context(), bad)
 		wantCode(t, err, "INVALID")
 	}
 }
@@ -235,35 +235,35 @@ func TestListJobs_PagesAreWholeAndNewestFirst(t *testing.T) {
 func TestLists_RefuseABadPage(t *testing.T) {
 	w := newServerWorld(t)
 	ctx, id := t.Context(), w.submit(w.client, `1`)
-	batch, err := w.client.CreateBatch(ctx, connect.NewRequest(&apiv1.CreateBatchRequest{}))
+	batch, err := w.client.CreateBatch(ctx, &apiv1.CreateBatchRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, list := range map[string]func(size uint32, token string) error{
 		"tasks": func(size uint32, token string) error {
-			_, err := w.client.ListTasks(ctx, connect.NewRequest(&apiv1.ListTasksRequest{Id: id, PageSize: size, PageToken: token}))
+			_, err := w.client.ListTasks(ctx, &apiv1.ListTasksRequest{Id: id, PageSize: size, PageToken: token})
 			return err
 		},
 		"attempts": func(size uint32, token string) error {
-			_, err := w.client.ListAttempts(ctx, connect.NewRequest(&apiv1.ListAttemptsRequest{Id: id, PageSize: size, PageToken: token}))
+			_, err := w.client.ListAttempts(ctx, &apiv1.ListAttemptsRequest{Id: id, PageSize: size, PageToken: token})
 			return err
 		},
 		"dead": func(size uint32, token string) error {
-			_, err := w.client.ListDead(ctx, connect.NewRequest(&apiv1.ListDeadRequest{PageSize: size, PageToken: token}))
+			_, err := w.client.ListDead(ctx, &apiv1.ListDeadRequest{PageSize: size, PageToken: token})
 			return err
 		},
 		"batches": func(size uint32, token string) error {
-			_, err := w.client.ListBatches(ctx, connect.NewRequest(&apiv1.ListBatchesRequest{PageSize: size, PageToken: token}))
+			_, err := w.client.ListBatches(ctx, &apiv1.ListBatchesRequest{PageSize: size, PageToken: token})
 			return err
 		},
 		"batch jobs": func(size uint32, token string) error {
-			_, err := w.client.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{
-				Id: batch.Msg.GetId(), PageSize: size, PageToken: token,
-			}))
+			_, err := w.client.ListBatchJobs(ctx, &apiv1.ListBatchJobsRequest{
+				Id: batch.GetId(), PageSize: size, PageToken: token,
+			})
 			return err
 		},
 		"deliveries": func(size uint32, token string) error {
-			_, err := w.client.ListDeliveries(ctx, connect.NewRequest(&apiv1.ListDeliveriesRequest{Endpoint: "e", PageSize: size, PageToken: token}))
+			_, err := w.client.ListDeliveries(ctx, &apiv1.ListDeliveriesRequest{Endpoint: "e", PageSize: size, PageToken: token})
 			return err
 		},
 	} {
@@ -277,15 +277,15 @@ func TestLists_RefuseABadPage(t *testing.T) {
 func TestListTasks_ShowsAndPages(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.client, `1`)
-	res, err := w.client.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id, State: "PENDING"}))
-	if err != nil || len(res.Msg.GetTasks()) != 1 || res.Msg.GetTasks()[0].GetStep() != "only" {
+	res, err := w.client.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id, State: "PENDING"})
+	if err != nil || len(res.GetTasks()) != 1 || res.GetTasks()[0].GetStep() != "only" {
 		t.Fatalf("tasks: %v, %v", res, err)
 	}
-	res, err = w.client.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id, PageToken: "0.0"}))
-	if err != nil || len(res.Msg.GetTasks()) != 0 {
+	res, err = w.client.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id, PageToken: "0.0"})
+	if err != nil || len(res.GetTasks()) != 0 {
 		t.Fatalf("after the last: %v, %v", res, err)
 	}
-	_, err = w.client.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id, State: "BUSY"}))
+	_, err = w.client.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id, State: "BUSY"})
 	wantCode(t, err, "INVALID")
 }
 
@@ -322,22 +322,22 @@ func TestServer_ACallWithoutATypeIsToldWhichToSend(t *testing.T) {
 
 func TestServer_AMessageOverTheLimitIsRefused(t *testing.T) {
 	w := newServerWorld(t)
-	_, err := w.client.PutChunk(t.Context(), connect.NewRequest(&apiv1.PutChunkRequest{Data: make([]byte, readMax+1)}))
+	_, err := w.client.PutChunk(t.Context(), &apiv1.PutChunkRequest{Data: make([]byte, readMax+1)})
 	wantCode(t, err, "TOO_LARGE")
 }
 
 func TestJobs_AnUnknownIdIsAnErrorEverywhere(t *testing.T) {
 	w := newServerWorld(t)
 	id := ulid.Make().String()
-	_, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id}))
+	_, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.RetryJob(t.Context(), connect.NewRequest(&apiv1.RetryJobRequest{Id: id}))
+	_, err = w.client.RetryJob(t.Context(), &apiv1.RetryJobRequest{Id: id})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id}))
+	_, err = w.client.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
 	wantCode(t, err, "NOT_FOUND")
-	_, err = w.client.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id}))
+	_, err = w.client.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id})
 	wantCode(t, err, "NOT_FOUND")
-	watch, err := w.client.WatchJob(t.Context(), connect.NewRequest(&apiv1.WatchJobRequest{Id: id}))
+	watch, err := w.client.WatchJob(t.Context(), &apiv1.WatchJobRequest{Id: id})
 	if err != nil {
 		t.Fatal(err)
 	}

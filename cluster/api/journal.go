@@ -3,11 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
@@ -27,11 +24,9 @@ const (
 var _ = declare("ListJournal", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // ListJournal lists what a durable function has recorded.
-func (s *server) ListJournal(
-	ctx context.Context, req *connect.Request[apiv1.ListJournalRequest],
-) (*connect.Response[apiv1.ListJournalResponse], error) {
+func (s *server) ListJournal(ctx context.Context, req *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
 	running := false
-	res, err := serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJournal,
+	res, err := serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListJournal,
 		func(v *fsm.View, q *apiv1.ListJournalRequest) (res *apiv1.ListJournalResponse, err error) {
 			if err := mayReadStep(ctx, v, q.GetId(), q.GetNamespace(), q.GetStep()); err != nil {
 				return nil, err
@@ -39,24 +34,23 @@ func (s *server) ListJournal(
 			res, running, err = listJournal(v, q)
 			return res, err
 		})
-	if err == nil && running && req.Msg.GetWithCurrent() {
-		s.addRunningStep(ctx, req, res.Msg)
+	if err == nil && running && req.GetWithCurrent() {
+		s.addRunningStep(ctx, req, res)
 	}
 	return res, err
 }
 
 // addRunningStep adds what only the leader knows. The journal is of use without it, so it does not
 // wait long.
-func (s *server) addRunningStep(ctx context.Context, req *connect.Request[apiv1.ListJournalRequest], res *apiv1.ListJournalResponse) {
+func (s *server) addRunningStep(ctx context.Context, req *apiv1.ListJournalRequest, res *apiv1.ListJournalResponse) {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	get := connect.NewRequest(&apiv1.GetJobRequest{Id: req.Msg.GetId(), Namespace: req.Msg.GetNamespace()})
-	maps.Copy(get.Header(), req.Header())
+	get := &apiv1.GetJobRequest{Id: req.GetId(), Namespace: req.GetNamespace()}
 	status, err := s.GetJob(ctx, get)
 	if err != nil {
 		return
 	}
-	for _, step := range status.Msg.GetJob().GetSteps() {
+	for _, step := range status.GetJob().GetSteps() {
 		if p := step.GetProgress().GetStep(); step.GetName() == res.Step && p.GetNumber() == res.Count+1 {
 			res.Current = &apiv1.JournalEntry{Number: p.Number, Kind: "step", Name: p.Name, Occurrence: p.Occurrence, State: "STARTED", StartedMs: p.StartedMs}
 		}

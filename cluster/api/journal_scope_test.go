@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -20,7 +18,7 @@ func taskIn(t *testing.T, task, queue string) []byte {
 
 // compensateIn takes a task from the queue mail, and registers a compensation in another queue.
 func compensateIn(t *testing.T, client apiv1connect.FanfoldClient, task, queue string) *apiv1.Ack {
-	worker, hello := &testWorker{t: t, stream: client.Work(t.Context())}, helloTo("mail", 0)
+	worker, hello := &testWorker{t: t, stream: opened(client.Work(t.Context()))}, helloTo("mail", 0)
 	hello.Kinds[0].Name = task
 	worker.send(&apiv1.WorkRequest{Hello: hello})
 	a := worker.assignment()
@@ -39,16 +37,16 @@ func TestScope_OfTheSubmitterHoldsForFunctions(t *testing.T) {
 		},
 		"schedule": func(t *testing.T, team apiv1connect.FanfoldClient, graph []byte) error {
 			schedule := &apiv1.Schedule{Name: "s", EveryMs: 3_600_000, Graph: graph, Input: one}
-			_, err := team.SetSchedule(t.Context(), connect.NewRequest(&apiv1.SetScheduleRequest{Schedule: schedule}))
+			_, err := team.SetSchedule(t.Context(), &apiv1.SetScheduleRequest{Schedule: schedule})
 			if err == nil {
-				_, err = team.TriggerSchedule(t.Context(), connect.NewRequest(&apiv1.TriggerScheduleRequest{Name: "s"}))
+				_, err = team.TriggerSchedule(t.Context(), &apiv1.TriggerScheduleRequest{Name: "s"})
 			}
 			return err
 		},
 		"callback": func(t *testing.T, team apiv1connect.FanfoldClient, graph []byte) error {
-			res, err := team.CreateBatch(t.Context(), connect.NewRequest(&apiv1.CreateBatchRequest{OnComplete: &apiv1.BatchCallback{Graph: graph}}))
+			res, err := team.CreateBatch(t.Context(), &apiv1.CreateBatchRequest{OnComplete: &apiv1.BatchCallback{Graph: graph}})
 			if err == nil {
-				_, err = team.CloseBatch(t.Context(), connect.NewRequest(&apiv1.CloseBatchRequest{Id: res.Msg.Id}))
+				_, err = team.CloseBatch(t.Context(), &apiv1.CloseBatchRequest{Id: res.Id})
 			}
 			return err
 		},

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/history"
@@ -34,10 +32,8 @@ var groupings = map[string]jobindex.GroupBy{
 
 var _ = declare("CountJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) CountJobs(
-	ctx context.Context, req *connect.Request[apiv1.CountJobsRequest],
-) (*connect.Response[apiv1.CountJobsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
+func (s *server) CountJobs(ctx context.Context, req *apiv1.CountJobsRequest) (*apiv1.CountJobsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
 		func(v *fsm.View, q *apiv1.CountJobsRequest) (*apiv1.CountJobsResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
@@ -88,10 +84,8 @@ func jobCounts(c *jobindex.Count) *apiv1.JobCounts {
 
 var _ = declare("ListRetries", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListRetries(
-	ctx context.Context, req *connect.Request[apiv1.ListRetriesRequest],
-) (*connect.Response[apiv1.ListRetriesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries,
+func (s *server) ListRetries(ctx context.Context, req *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListRetries,
 		func(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
 			return s.listRetries(ctx, v, q)
 		})
@@ -168,10 +162,7 @@ func addRetry(g *apiv1.RetryGroup, job string, r fsm.RetryView, allJobs bool) {
 var _ = declare("GetHistory", policy{roles: authz.Read, scope: authz.Namespace})
 
 // GetHistory returns this node's own metrics history. It works without a leader.
-func (s *server) GetHistory(
-	ctx context.Context, req *connect.Request[apiv1.GetHistoryRequest],
-) (*connect.Response[apiv1.GetHistoryResponse], error) {
-	q := req.Msg
+func (s *server) GetHistory(ctx context.Context, q *apiv1.GetHistoryRequest) (*apiv1.GetHistoryResponse, error) {
 	key, err := s.historyKey(ctx, q)
 	if err != nil {
 		return nil, s.fail(err)
@@ -195,7 +186,7 @@ func (s *server) GetHistory(
 			})
 		}
 	}
-	return connect.NewResponse(res), nil
+	return res, nil
 }
 
 func (s *server) historyKey(ctx context.Context, q *apiv1.GetHistoryRequest) (history.Key, error) {
@@ -228,10 +219,8 @@ func addRunning(w *apiv1.Worker, v *fsm.View) error {
 
 var _ = declare("ListWorkers", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListWorkers(
-	ctx context.Context, req *connect.Request[apiv1.ListWorkersRequest],
-) (*connect.Response[apiv1.ListWorkersResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWorkers,
+func (s *server) ListWorkers(ctx context.Context, req *apiv1.ListWorkersRequest) (*apiv1.ListWorkersResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListWorkers,
 		func(v *fsm.View, q *apiv1.ListWorkersRequest) (*apiv1.ListWorkersResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {

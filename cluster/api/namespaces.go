@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -19,8 +18,8 @@ import (
 var _ = declare("SetNamespace", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) SetNamespace(
-	ctx context.Context, req *connect.Request[apiv1.SetNamespaceRequest],
-) (*connect.Response[apiv1.SetNamespaceResponse], error) {
+	ctx context.Context, req *apiv1.SetNamespaceRequest,
+) (*apiv1.SetNamespaceResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetNamespace,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetNamespaceRequest) (*apiv1.SetNamespaceResponse, error) {
 			if err := convert.CheckName("namespace", q.GetName()); err != nil {
@@ -41,9 +40,9 @@ func (s *server) SetNamespace(
 var _ = declare("GetNamespace", policy{roles: authz.Read, scope: authz.Namespace, target: namespaceTarget})
 
 func (s *server) GetNamespace(
-	ctx context.Context, req *connect.Request[apiv1.GetNamespaceRequest],
-) (*connect.Response[apiv1.GetNamespaceResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetNamespace,
+	ctx context.Context, req *apiv1.GetNamespaceRequest,
+) (*apiv1.GetNamespaceResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.GetNamespace,
 		func(v *fsm.View, q *apiv1.GetNamespaceRequest) (*apiv1.GetNamespaceResponse, error) {
 			name, err := convert.ParseNamespace(q.GetName())
 			if err != nil {
@@ -73,9 +72,9 @@ var _ = declare("ListNamespaces", policy{roles: authz.Read, scope: authz.Unscope
 
 // ListNamespaces omits the namespaces outside the caller's scope.
 func (s *server) ListNamespaces(
-	ctx context.Context, req *connect.Request[apiv1.ListNamespacesRequest],
-) (*connect.Response[apiv1.ListNamespacesResponse], error) {
-	res, err := serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListNamespaces,
+	ctx context.Context, req *apiv1.ListNamespacesRequest,
+) (*apiv1.ListNamespacesResponse, error) {
+	res, err := serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListNamespaces,
 		func(v *fsm.View, _ *apiv1.ListNamespacesRequest) (*apiv1.ListNamespacesResponse, error) {
 			all, err := v.Namespaces()
 			if err != nil {
@@ -88,7 +87,7 @@ func (s *server) ListNamespaces(
 			return res, nil
 		})
 	if a := authz.FromContext(ctx); err == nil {
-		res.Msg.Namespaces = slices.DeleteFunc(res.Msg.Namespaces,
+		res.Namespaces = slices.DeleteFunc(res.Namespaces,
 			func(n *apiv1.Namespace) bool { return !a.Scope.HasNamespace(n.GetName()) })
 	}
 	return res, err
@@ -97,8 +96,8 @@ func (s *server) ListNamespaces(
 var _ = declare("DeleteNamespace", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) DeleteNamespace(
-	ctx context.Context, req *connect.Request[apiv1.DeleteNamespaceRequest],
-) (*connect.Response[apiv1.DeleteNamespaceResponse], error) {
+	ctx context.Context, req *apiv1.DeleteNamespaceRequest,
+) (*apiv1.DeleteNamespaceResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteNamespace,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteNamespaceRequest) (*apiv1.DeleteNamespaceResponse, error) {
 			if err := convert.CheckName("namespace", q.GetName()); err != nil {
@@ -112,8 +111,8 @@ func (s *server) DeleteNamespace(
 var _ = declare("PurgeReplies", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) PurgeReplies(
-	ctx context.Context, req *connect.Request[apiv1.PurgeRepliesRequest],
-) (*connect.Response[apiv1.PurgeRepliesResponse], error) {
+	ctx context.Context, req *apiv1.PurgeRepliesRequest,
+) (*apiv1.PurgeRepliesResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeReplies,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeRepliesRequest) (*apiv1.PurgeRepliesResponse, error) {
 			name, err := convert.ParseNamespace(q.GetNamespace())

@@ -2,12 +2,10 @@ package api
 
 import (
 	"context"
-	"net/http"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -42,29 +40,28 @@ func (s *server) earlyField(request proto.Message, policy newer.Policy) *newer.R
 
 // checkFields rejects an authorized request that uses a field too early. Its error is ready for the
 // wire.
-func (s *server) checkFields(ctx context.Context, request proto.Message, header http.Header, leading bool) error {
+func (s *server) checkFields(ctx context.Context, request proto.Message, leading bool) error {
 	row := s.earlyField(request, newer.Reject)
 	if row == nil {
 		return nil
 	}
 	if !leading {
 		// The rejection is final, and this node may only have missed the end of the upgrade.
-		if version, err := s.leaderVersion(ctx, header); err != nil || version >= row.Since {
+		if version, err := s.leaderVersion(ctx); err != nil || version >= row.Since {
 			return err
 		}
 	}
 	return s.fail(convert.Refuse(fsm.CodeConflict, row.Rejection()))
 }
 
-// leaderVersion asks the leader for the cluster's version, for the caller whose request has the
-// given header. If the caller may not ask, it returns this node's.
-func (s *server) leaderVersion(ctx context.Context, header http.Header) (uint32, error) {
-	req := connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true})
-	req.Header().Set(authz.ForwardedHeader, header.Get(authz.ForwardedHeader))
+// leaderVersion asks the leader for the cluster's version, on behalf of the caller. If the caller
+// may not ask, it returns this node's.
+func (s *server) leaderVersion(ctx context.Context) (uint32, error) {
+	req := &apiv1.ClusterStatusRequest{Brief: true}
 	status, err := forward(ctx, s, req, apiv1connect.FanfoldClient.ClusterStatus)
 	switch {
 	case err == nil:
-		return status.Msg.GetClusterVersion(), nil
+		return status.GetClusterVersion(), nil
 	case connect.CodeOf(err) == connect.CodePermissionDenied:
 		return s.host.Machine().Version(), nil
 	case errorinfo.Of(err).GetCode() == convert.CodeOutcomeUnknown: // the caller's request was not sent

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
@@ -92,7 +91,7 @@ func TestFields_ABulkOperationByInputWaitsForItsVersion(t *testing.T) {
 		if _, _, err := w.leader.eng.Load().JobCommand(t.Context(), fsm.FinishUpgrade(version)); err != nil {
 			t.Fatal(err)
 		}
-		_, err := w.client.StartBulk(t.Context(), connect.NewRequest(request))
+		_, err := w.client.StartBulk(t.Context(), request)
 		if version < fsm.VersionInputFilter {
 			wantCode(t, err, "CONFLICT")
 		} else if err != nil {
@@ -105,13 +104,13 @@ func TestFields_AFollowerThatIsBehindAsksTheLeader(t *testing.T) {
 	w := newServerWorld(t)
 	leader := w.followStandIn()
 	link := &apiv1.CreateLinkRequest{Question: &apiv1.QuestionRef{}}
-	_, err := w.other.CreateLink(t.Context(), connect.NewRequest(link))
+	_, err := w.other.CreateLink(t.Context(), link)
 	wantCode(t, err, "NO_LEADER")
 	if leader.reached.Load() {
 		t.Error("the call was forwarded to a leader of unknown version")
 	}
 	leader.version.Store(fsm.VersionQuestions)
-	if _, err := w.other.CreateLink(t.Context(), connect.NewRequest(link)); err != nil || !leader.reached.Load() {
+	if _, err := w.other.CreateLink(t.Context(), link); err != nil || !leader.reached.Load() {
 		t.Errorf("the call was not forwarded after the upgrade: %v", err)
 	}
 }

@@ -184,8 +184,8 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
 	theirs := w.submitAs("root", "theirs") // the id of a job, a batch and a redrive
 	root := clientAs(w.leader.url, "root")
-	_, batch := root.CreateBatch(t.Context(), connect.NewRequest(&apiv1.CreateBatchRequest{Id: theirs, Namespace: "theirs"}))
-	_, redrive := root.StartRedrive(t.Context(), connect.NewRequest(&apiv1.StartRedriveRequest{Id: theirs, Namespace: "theirs"}))
+	_, batch := root.CreateBatch(t.Context(), &apiv1.CreateBatchRequest{Id: theirs, Namespace: "theirs"})
+	_, redrive := root.StartRedrive(t.Context(), &apiv1.StartRedriveRequest{Id: theirs, Namespace: "theirs"})
 	if err := errors.Join(batch, redrive); err != nil {
 		t.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 		}
 	}
 	if job, err := root.GetJob(t.Context(),
-		connect.NewRequest(&apiv1.GetJobRequest{Id: theirs, Namespace: "theirs"})); err != nil || job.Msg.GetJob().GetState() != "RUNNING" {
+		&apiv1.GetJobRequest{Id: theirs, Namespace: "theirs"}); err != nil || job.GetJob().GetState() != "RUNNING" {
 		t.Errorf("the job of others: %v, %v", job, err)
 	}
 }
@@ -257,14 +257,14 @@ func TestPermits_AJoinTokenLetsANodeInAndNothingElse(t *testing.T) {
 func (w *serverWorld) tokens(name string, role fsm.Role, namespaces, queues []string) {
 	w.t.Helper()
 	if w.m.Tokens() == nil {
-		if _, err := w.client.FinishUpgrade(w.t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+		if _, err := w.client.FinishUpgrade(w.t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 			w.t.Fatal(err)
 		}
 	}
 	sum := sha256.Sum256([]byte(name))
-	_, err := clientAs(w.leader.url, "root").CreateToken(w.t.Context(), connect.NewRequest(&apiv1.CreateTokenRequest{
+	_, err := clientAs(w.leader.url, "root").CreateToken(w.t.Context(), &apiv1.CreateTokenRequest{
 		Name: name, Sha256: sum[:], Role: role.String(), Namespaces: namespaces, Queues: queues,
-	}))
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -279,13 +279,13 @@ func clientAs(address, secret string) apiv1connect.FanfoldClient {
 
 func (w *serverWorld) submitAs(secret, namespace string) (id string) {
 	w.t.Helper()
-	res, err := clientAs(w.leader.url, secret).SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+	res, err := clientAs(w.leader.url, secret).SubmitJobs(w.t.Context(), &apiv1.SubmitJobsRequest{
 		Jobs: []*apiv1.Job{{Namespace: namespace, Graph: testGraph(w.t, "a")}},
-	}))
-	if err != nil || res.Msg.GetResults()[0].GetError() != nil {
+	})
+	if err != nil || res.GetResults()[0].GetError() != nil {
 		w.t.Fatalf("%v, %v", res, err)
 	}
-	return res.Msg.GetResults()[0].GetId()
+	return res.GetResults()[0].GetId()
 }
 
 // requestIn is a request that names a namespace, and an id where it has one.
@@ -329,35 +329,35 @@ func callCode(t *testing.T, client apiv1connect.FanfoldClient, name string, q pr
 		var res *apiv1.SubmitJobsResponse
 		q.Jobs[0].Graph = testGraph(t, "a")
 		if name == "SubmitStream" {
-			stream := client.SubmitStream(ctx)
+			stream := opened(client.SubmitStream(ctx))
 			_ = stream.Send(q)
 			res, err = stream.Receive()
-		} else if answer, wrong := client.SubmitJobs(ctx, connect.NewRequest(q)); wrong != nil {
+		} else if answer, wrong := client.SubmitJobs(ctx, q); wrong != nil {
 			err = wrong
 		} else {
-			res = answer.Msg
+			res = answer
 		}
 		if err == nil {
 			return res.GetResults()[0].GetError().GetCode()
 		}
 	case *apiv1.AwaitJobsRequest:
-		stream := client.AwaitJobs(ctx)
+		stream := opened(client.AwaitJobs(ctx))
 		_ = errors.Join(stream.Send(q), stream.CloseRequest())
 		_, err = stream.Receive()
 	case *apiv1.WorkRequest:
 		q.Hello.Worker, q.Hello.Queues, q.Hello.Kinds = "w", []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, []*apiv1.TaskKind{{Name: "backup"}}
-		stream := client.Work(ctx)
+		stream := opened(client.Work(ctx))
 		_ = stream.Send(q)
 		_, err = stream.Receive()
 	case *apiv1.WatchJobRequest:
 		var stream *connect.ServerStreamForClient[apiv1.WatchJobResponse]
-		if stream, err = client.WatchJob(ctx, connect.NewRequest(q)); err == nil {
+		if stream, err = client.WatchJob(ctx, q); err == nil {
 			stream.Receive()
 			err = stream.Err()
 		}
 	case *apiv1.ReadValueRequest:
 		var stream *connect.ServerStreamForClient[apiv1.ReadValueResponse]
-		if stream, err = client.ReadValue(ctx, connect.NewRequest(q)); err == nil {
+		if stream, err = client.ReadValue(ctx, q); err == nil {
 			stream.Receive()
 			err = stream.Err()
 		}
@@ -386,7 +386,7 @@ func TestPermits_ARefusalEndsNoOtherCall(t *testing.T) {
 		}
 	}})
 	for range 10 {
-		stream := client.AwaitJobs(ctx)
+		stream := opened(client.AwaitJobs(ctx))
 		_ = errors.Join(stream.Send(&apiv1.AwaitJobsRequest{}), stream.CloseRequest())
 		_, err := stream.Receive()
 		wantCode(t, err, authz.CodeForbidden)
@@ -402,7 +402,7 @@ func TestPermits_AFollowerWaitsForATokenThatWasJustMade(t *testing.T) {
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
 	code := make(chan string)
 	go func() {
-		_, err := clientAs(w.follower.url, "late").ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{}))
+		_, err := clientAs(w.follower.url, "late").ListJobs(t.Context(), &apiv1.ListJobsRequest{})
 		code <- infoOf(err).GetCode()
 	}()
 	select {
@@ -446,14 +446,14 @@ func TestPermits_WhatElseANodeAnswers(t *testing.T) {
 func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 	w := newServerWorld(t)
 	sum := sha256.Sum256([]byte("secret"))
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.client.CreateToken(t.Context(),
-		connect.NewRequest(&apiv1.CreateTokenRequest{Name: "root", Sha256: sum[:], Role: "admin"})); err != nil {
+		&apiv1.CreateTokenRequest{Name: "root", Sha256: sum[:], Role: "admin"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.client.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{})); connect.CodeOf(err) != connect.CodeUnauthenticated {
+	if _, err := w.client.ListJobs(t.Context(), &apiv1.ListJobsRequest{}); connect.CodeOf(err) != connect.CodeUnauthenticated {
 		t.Errorf("a stranger's call ends with %v", err)
 	}
 	page := func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("the page")) }

@@ -99,7 +99,7 @@ func TestPlain_RequestsCanBeLostAndRepeated(t *testing.T) {
 
 	id = w.plainOK("/v1/jobs", `{"task":"a"}`).ID
 	lease := w.poll(session).Tasks[0].Lease
-	if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id})); err != nil {
+	if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id}); err != nil {
 		t.Fatal(err)
 	}
 	if beat, poll := w.plainOK("/v1/worker/heartbeat", `{"session":%q,"running":[%q]}`, session, lease),
@@ -117,7 +117,7 @@ func TestPlain_APollIsValidUTF8WhateverWasSubmitted(t *testing.T) {
 	w := newServerWorld(t)
 	session := w.poll("0").Session
 	job := &apiv1.Job{Graph: testGraph(t, "a"), Input: &apiv1.Value{Inline: []byte("\"caf\xe9\"")}}
-	if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+	if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {
 		t.Fatal(err)
 	}
 	if tasks := w.poll(session).Tasks; len(tasks) != 1 || string(tasks[0].Input) != "\"caf\uFFFD\"" {

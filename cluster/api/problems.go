@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/checks"
@@ -22,8 +20,8 @@ var _ = declare("ListProblems", policy{roles: authz.Read, scope: authz.Namespace
 
 // ListProblems reads this node's own state and history, so it works without a leader.
 func (s *server) ListProblems(
-	ctx context.Context, req *connect.Request[apiv1.ListProblemsRequest],
-) (*connect.Response[apiv1.ListProblemsResponse], error) {
+	ctx context.Context, req *apiv1.ListProblemsRequest,
+) (*apiv1.ListProblemsResponse, error) {
 	return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListProblems,
 		func(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1.ListProblemsResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())

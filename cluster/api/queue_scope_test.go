@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -44,11 +43,11 @@ func graphIn(t *testing.T, queue string) []byte {
 
 func submitJob(t *testing.T, client apiv1connect.FanfoldClient, j *apiv1.Job) (id, code string) {
 	t.Helper()
-	res, err := client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{j}}))
+	res, err := client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{j}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return res.Msg.Results[0].Id, res.Msg.Results[0].GetError().GetCode()
+	return res.Results[0].Id, res.Results[0].GetError().GetCode()
 }
 
 // TestScope_IsCheckedOnEveryEffect makes each call about things in the token's queue, and in another.
@@ -207,8 +206,8 @@ func TestScope_HoldsForPlans(t *testing.T) {
 		direct := plan(graphIn(t, queue), []byte("1"))
 		for _, input := range [][]byte{direct, plan(expand, direct)} {
 			id, code := submitJob(t, team, &apiv1.Job{Graph: expand, Input: &apiv1.Value{Inline: input}})
-			res, err := team.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id, WaitMs: 100}))
-			if err != nil || res.Msg.Job.State != want || (want == "FAILURE" && !strings.Contains(res.Msg.Job.String(), "outside the scope")) {
+			res, err := team.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id, WaitMs: 100})
+			if err != nil || res.Job.State != want || (want == "FAILURE" && !strings.Contains(res.Job.String(), "outside the scope")) {
 				t.Errorf("a plan in %q: %q, %v, %v; want %s", queue, code, res, err, want)
 			}
 		}
@@ -222,7 +221,7 @@ func TestScope_FollowsDeclaredQueues(t *testing.T) {
 	w.tokens("plain", fsm.RoleSubmit, []string{"default"}, []string{"default"})
 	hello := helloTo("mail", 0)
 	hello.Kinds[0].Defaults = `{"queue":"mail"}`
-	if _, err := clientAs(w.leader.url, "root").PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello})); err != nil {
+	if _, err := clientAs(w.leader.url, "root").PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: hello}); err != nil {
 		t.Fatal(err)
 	}
 	for token, want := range map[string]string{"mail": "", "plain": authz.CodeForbidden} {
@@ -239,11 +238,11 @@ func TestScope_ABackupTokenRunsOnlyBackupTasks(t *testing.T) {
 	poll := func(ctx context.Context, token, task string) (session uint64, code string) {
 		hello := helloTo("default", 0)
 		hello.Kinds[0].Name = task
-		res, err := clientAs(w.follower.url, token).PollWork(ctx, connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello}))
+		res, err := clientAs(w.follower.url, token).PollWork(ctx, &apiv1.PollWorkRequest{Hello: hello})
 		if err != nil {
 			return 0, infoOf(err).GetCode()
 		}
-		return res.Msg.Welcome.Session, ""
+		return res.Welcome.Session, ""
 	}
 	for task, want := range map[string]string{"backup": "", "backup.nightly": "", "pay": authz.CodeForbidden, "backups": authz.CodeForbidden} {
 		if _, code := poll(t.Context(), "backup", task); code != want {
@@ -251,9 +250,9 @@ func TestScope_ABackupTokenRunsOnlyBackupTasks(t *testing.T) {
 		}
 	}
 	theirs, _ := poll(t.Context(), "root", "pay")
-	_, err := clientAs(w.leader.url, "backup").SendWork(t.Context(), connect.NewRequest(&apiv1.SendWorkRequest{
+	_, err := clientAs(w.leader.url, "backup").SendWork(t.Context(), &apiv1.SendWorkRequest{
 		Session: theirs, Work: &apiv1.WorkRequest{Goodbye: true},
-	}))
+	})
 	wantCode(t, err, string(fsm.CodeStale))
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -29,9 +28,7 @@ func onQueue(
 
 var _ = declare("PauseQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) PauseQueue(
-	ctx context.Context, req *connect.Request[apiv1.PauseQueueRequest],
-) (*connect.Response[apiv1.PauseQueueResponse], error) {
+func (s *server) PauseQueue(ctx context.Context, req *apiv1.PauseQueueRequest) (*apiv1.PauseQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseQueueRequest) (*apiv1.PauseQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.PauseQueue)
@@ -41,9 +38,7 @@ func (s *server) PauseQueue(
 
 var _ = declare("ResumeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) ResumeQueue(
-	ctx context.Context, req *connect.Request[apiv1.ResumeQueueRequest],
-) (*connect.Response[apiv1.ResumeQueueResponse], error) {
+func (s *server) ResumeQueue(ctx context.Context, req *apiv1.ResumeQueueRequest) (*apiv1.ResumeQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeQueueRequest) (*apiv1.ResumeQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.ResumeQueue)
@@ -53,9 +48,7 @@ func (s *server) ResumeQueue(
 
 var _ = declare("DrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) DrainQueue(
-	ctx context.Context, req *connect.Request[apiv1.DrainQueueRequest],
-) (*connect.Response[apiv1.DrainQueueResponse], error) {
+func (s *server) DrainQueue(ctx context.Context, req *apiv1.DrainQueueRequest) (*apiv1.DrainQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DrainQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DrainQueueRequest) (*apiv1.DrainQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.DrainQueue)
@@ -66,8 +59,8 @@ func (s *server) DrainQueue(
 var _ = declare("UndrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
 func (s *server) UndrainQueue(
-	ctx context.Context, req *connect.Request[apiv1.UndrainQueueRequest],
-) (*connect.Response[apiv1.UndrainQueueResponse], error) {
+	ctx context.Context, req *apiv1.UndrainQueueRequest,
+) (*apiv1.UndrainQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.UndrainQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.UndrainQueueRequest) (*apiv1.UndrainQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.UndrainQueue)
@@ -77,9 +70,7 @@ func (s *server) UndrainQueue(
 
 var _ = declare("PurgeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) PurgeQueue(
-	ctx context.Context, req *connect.Request[apiv1.PurgeQueueRequest],
-) (*connect.Response[apiv1.PurgeQueueResponse], error) {
+func (s *server) PurgeQueue(ctx context.Context, req *apiv1.PurgeQueueRequest) (*apiv1.PurgeQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeQueueRequest) (*apiv1.PurgeQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.PurgeQueue)
@@ -89,9 +80,7 @@ func (s *server) PurgeQueue(
 
 var _ = declare("DeleteQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) DeleteQueue(
-	ctx context.Context, req *connect.Request[apiv1.DeleteQueueRequest],
-) (*connect.Response[apiv1.DeleteQueueResponse], error) {
+func (s *server) DeleteQueue(ctx context.Context, req *apiv1.DeleteQueueRequest) (*apiv1.DeleteQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteQueueRequest) (*apiv1.DeleteQueueResponse, error) {
 			namespace, queue, err := convert.ParseQueueName(q.GetName())
@@ -107,9 +96,7 @@ func (s *server) DeleteQueue(
 
 var _ = declare("SetQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: namedQueues})
 
-func (s *server) SetQueue(
-	ctx context.Context, req *connect.Request[apiv1.SetQueueRequest],
-) (*connect.Response[apiv1.SetQueueResponse], error) {
+func (s *server) SetQueue(ctx context.Context, req *apiv1.SetQueueRequest) (*apiv1.SetQueueResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetQueueRequest) (*apiv1.SetQueueResponse, error) {
 			namespace, queue, err := convert.ParseQueueName(q.GetName())
@@ -134,10 +121,8 @@ func (s *server) SetQueue(
 
 var _ = declare("GetQueue", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetQueue(
-	ctx context.Context, req *connect.Request[apiv1.GetQueueRequest],
-) (*connect.Response[apiv1.GetQueueResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetQueue,
+func (s *server) GetQueue(ctx context.Context, req *apiv1.GetQueueRequest) (*apiv1.GetQueueResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.GetQueue,
 		func(v *fsm.View, q *apiv1.GetQueueRequest) (*apiv1.GetQueueResponse, error) {
 			namespace, name, err := convert.ParseQueueName(q.GetName())
 			if err != nil {
@@ -175,9 +160,7 @@ func (s *server) addWaits(queues ...*apiv1.Queue) {
 
 var _ = declare("SetBudget", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
-func (s *server) SetBudget(
-	ctx context.Context, req *connect.Request[apiv1.SetBudgetRequest],
-) (*connect.Response[apiv1.SetBudgetResponse], error) {
+func (s *server) SetBudget(ctx context.Context, req *apiv1.SetBudgetRequest) (*apiv1.SetBudgetResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetBudget,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetBudgetRequest) (*apiv1.SetBudgetResponse, error) {
 			index, err := eng.SetBudget(ctx, convert.ParseBudget(q.GetBudget()))
@@ -187,10 +170,8 @@ func (s *server) SetBudget(
 
 var _ = declare("GetBudget", policy{roles: authz.Read, scope: authz.Cluster})
 
-func (s *server) GetBudget(
-	ctx context.Context, req *connect.Request[apiv1.GetBudgetRequest],
-) (*connect.Response[apiv1.GetBudgetResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetBudget,
+func (s *server) GetBudget(ctx context.Context, req *apiv1.GetBudgetRequest) (*apiv1.GetBudgetResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.GetBudget,
 		func(v *fsm.View, _ *apiv1.GetBudgetRequest) (*apiv1.GetBudgetResponse, error) {
 			b, used, err := v.Budget()
 			return &apiv1.GetBudgetResponse{
@@ -201,10 +182,8 @@ func (s *server) GetBudget(
 
 var _ = declare("ListQueues", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListQueues(
-	ctx context.Context, req *connect.Request[apiv1.ListQueuesRequest],
-) (*connect.Response[apiv1.ListQueuesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListQueues,
+func (s *server) ListQueues(ctx context.Context, req *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListQueues,
 		func(v *fsm.View, q *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
@@ -227,9 +206,7 @@ func (s *server) ListQueues(
 
 var _ = declare("SetLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
 
-func (s *server) SetLimit(
-	ctx context.Context, req *connect.Request[apiv1.SetLimitRequest],
-) (*connect.Response[apiv1.SetLimitResponse], error) {
+func (s *server) SetLimit(ctx context.Context, req *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
 			l, err := s.parseLimit(q.GetLimit())
@@ -243,9 +220,7 @@ func (s *server) SetLimit(
 
 var _ = declare("DeleteLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
 
-func (s *server) DeleteLimit(
-	ctx context.Context, req *connect.Request[apiv1.DeleteLimitRequest],
-) (*connect.Response[apiv1.DeleteLimitResponse], error) {
+func (s *server) DeleteLimit(ctx context.Context, req *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
 			l, err := s.parseLimit(q.GetLimit())
@@ -275,10 +250,8 @@ func limitQueues(e *affectedQueues, msg proto.Message) {
 
 var _ = declare("ListLimits", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListLimits(
-	ctx context.Context, req *connect.Request[apiv1.ListLimitsRequest],
-) (*connect.Response[apiv1.ListLimitsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListLimits,
+func (s *server) ListLimits(ctx context.Context, req *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListLimits,
 		func(v *fsm.View, q *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
 			namespace, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
@@ -36,9 +34,7 @@ func (s *server) requireRequests() error {
 
 var _ = declare("AwaitReply", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) AwaitReply(
-	ctx context.Context, req *connect.Request[apiv1.AwaitReplyRequest],
-) (*connect.Response[apiv1.AwaitReplyResponse], error) {
+func (s *server) AwaitReply(ctx context.Context, req *apiv1.AwaitReplyRequest) (*apiv1.AwaitReplyResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AwaitReply, s.awaitReply)
 }
 

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -26,7 +24,7 @@ func TestPlain_ARequestGetsItsReply(t *testing.T) {
 	const conflict = http.StatusConflict
 	expect(conflict, "cluster upgrade", "POST", "/v1/requests", `{"name":"add","jobKey":"j"}`)
 	expect(conflict, "cluster upgrade", "POST", "/v1/jobs", `{"task":"a","unique":{"key":"k","onConflict":"wait"}}`)
-	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(new(apiv1.FinishUpgradeRequest))); err != nil {
+	if _, err := w.client.FinishUpgrade(t.Context(), new(apiv1.FinishUpgradeRequest)); err != nil {
 		t.Fatal(err)
 	}
 	b := dag.NewBuilder("asked")
@@ -41,7 +39,7 @@ func TestPlain_ARequestGetsItsReply(t *testing.T) {
 		{`"rejection":{"type":"full","message":"no","details":{"max":3}}`, `{"code":"REJECTED","message":"no","type":"full","details":{"max":3}}`, 422},
 	} {
 		job := &apiv1.Job{Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte("0")}, Key: fmt.Sprint(n)}
-		if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+		if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {
 			t.Fatal(err)
 		}
 		call := fmt.Sprintf(`{"name":"add","jobKey":"%d","input":7,"key":"k","waitMs":1}`, n)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
@@ -41,9 +40,7 @@ var _ = declare("SetSchedule", policy{
 })
 
 // SetSchedule creates or updates a schedule, and stores the rules of its time zone with it.
-func (s *server) SetSchedule(
-	ctx context.Context, req *connect.Request[apiv1.SetScheduleRequest],
-) (*connect.Response[apiv1.SetScheduleResponse], error) {
+func (s *server) SetSchedule(ctx context.Context, req *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
 			schedule := q.GetSchedule()
@@ -94,8 +91,8 @@ func scheduleQueues(e *affectedQueues, msg proto.Message) {
 var _ = declare("DeleteSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
 func (s *server) DeleteSchedule(
-	ctx context.Context, req *connect.Request[apiv1.DeleteScheduleRequest],
-) (*connect.Response[apiv1.DeleteScheduleResponse], error) {
+	ctx context.Context, req *apiv1.DeleteScheduleRequest,
+) (*apiv1.DeleteScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteScheduleRequest) (*apiv1.DeleteScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -110,8 +107,8 @@ func (s *server) DeleteSchedule(
 var _ = declare("PauseSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
 func (s *server) PauseSchedule(
-	ctx context.Context, req *connect.Request[apiv1.PauseScheduleRequest],
-) (*connect.Response[apiv1.PauseScheduleResponse], error) {
+	ctx context.Context, req *apiv1.PauseScheduleRequest,
+) (*apiv1.PauseScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseScheduleRequest) (*apiv1.PauseScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -129,8 +126,8 @@ func (s *server) PauseSchedule(
 var _ = declare("ResumeSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
 func (s *server) ResumeSchedule(
-	ctx context.Context, req *connect.Request[apiv1.ResumeScheduleRequest],
-) (*connect.Response[apiv1.ResumeScheduleResponse], error) {
+	ctx context.Context, req *apiv1.ResumeScheduleRequest,
+) (*apiv1.ResumeScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeScheduleRequest) (*apiv1.ResumeScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -147,8 +144,8 @@ var _ = declare("TriggerSchedule", policy{
 })
 
 func (s *server) TriggerSchedule(
-	ctx context.Context, req *connect.Request[apiv1.TriggerScheduleRequest],
-) (*connect.Response[apiv1.TriggerScheduleResponse], error) {
+	ctx context.Context, req *apiv1.TriggerScheduleRequest,
+) (*apiv1.TriggerScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TriggerSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TriggerScheduleRequest) (*apiv1.TriggerScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -171,8 +168,8 @@ var _ = declare("BackfillSchedule", policy{
 })
 
 func (s *server) BackfillSchedule(
-	ctx context.Context, req *connect.Request[apiv1.BackfillScheduleRequest],
-) (*connect.Response[apiv1.BackfillScheduleResponse], error) {
+	ctx context.Context, req *apiv1.BackfillScheduleRequest,
+) (*apiv1.BackfillScheduleResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BackfillSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BackfillScheduleRequest) (*apiv1.BackfillScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -193,19 +190,19 @@ var _ = declare("PreviewSchedule", policy{roles: authz.Read, scope: authz.Namesp
 // PreviewSchedule lists a schedule's next runs. For a schedule that is given in the request, it
 // needs no leader.
 func (s *server) PreviewSchedule(
-	ctx context.Context, req *connect.Request[apiv1.PreviewScheduleRequest],
-) (*connect.Response[apiv1.PreviewScheduleResponse], error) {
-	if req.Msg.GetSchedule() == nil {
+	ctx context.Context, req *apiv1.PreviewScheduleRequest,
+) (*apiv1.PreviewScheduleResponse, error) {
+	if req.GetSchedule() == nil {
 		return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewSchedule, previewStored)
 	}
-	if err := s.authorize(ctx, req.Msg); err != nil {
+	if err := s.authorize(ctx, req); err != nil {
 		return nil, s.fail(err)
 	}
-	after, n, err := previewSpan(req.Msg)
+	after, n, err := previewSpan(req)
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	set, err := s.timesOf(req.Msg.GetSchedule())
+	set, err := s.timesOf(req.GetSchedule())
 	if err != nil {
 		return nil, s.fail(err)
 	}
@@ -213,7 +210,7 @@ func (s *server) PreviewSchedule(
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	return connect.NewResponse(previewAnswer(ticks)), nil
+	return previewAnswer(ticks), nil
 }
 
 func previewScheduleTarget(_ *server, _ *authz.Actor, msg proto.Message) *authz.Target {
@@ -276,10 +273,8 @@ func noSchedule(err error, namespace, name string) error {
 
 var _ = declare("GetSchedule", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetSchedule(
-	ctx context.Context, req *connect.Request[apiv1.GetScheduleRequest],
-) (*connect.Response[apiv1.GetScheduleResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetSchedule,
+func (s *server) GetSchedule(ctx context.Context, req *apiv1.GetScheduleRequest) (*apiv1.GetScheduleResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.GetSchedule,
 		func(v *fsm.View, q *apiv1.GetScheduleRequest) (*apiv1.GetScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
 			if err != nil {
@@ -297,9 +292,9 @@ func (s *server) GetSchedule(
 var _ = declare("ListSchedules", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListSchedules(
-	ctx context.Context, req *connect.Request[apiv1.ListSchedulesRequest],
-) (*connect.Response[apiv1.ListSchedulesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListSchedules,
+	ctx context.Context, req *apiv1.ListSchedulesRequest,
+) (*apiv1.ListSchedulesResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListSchedules,
 		func(v *fsm.View, q *apiv1.ListSchedulesRequest) (*apiv1.ListSchedulesResponse, error) {
 			ns, size, after, err := convert.ParsePage(q, func(name string) (string, error) { return name, nil })
 			if err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -19,9 +18,7 @@ import (
 
 var _ = declare("SendSignal", policy{roles: authz.Submit, scope: authz.Namespace, queues: signalQueues})
 
-func (s *server) SendSignal(
-	ctx context.Context, req *connect.Request[apiv1.SendSignalRequest],
-) (*connect.Response[apiv1.SendSignalResponse], error) {
+func (s *server) SendSignal(ctx context.Context, req *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SendSignal,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
 			namespace, err := convert.ParseNamespace(q.GetNamespace())
@@ -146,9 +143,7 @@ const (
 
 var _ = declare("CreateLink", policy{roles: authz.Submit, scope: authz.Namespace, queues: jobQueues})
 
-func (s *server) CreateLink(
-	ctx context.Context, req *connect.Request[apiv1.CreateLinkRequest],
-) (*connect.Response[apiv1.CreateLinkResponse], error) {
+func (s *server) CreateLink(ctx context.Context, req *apiv1.CreateLinkRequest) (*apiv1.CreateLinkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateLink,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateLinkRequest) (*apiv1.CreateLinkResponse, error) {
 			namespace, err := convert.ParseNamespace(q.GetNamespace())

@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/json"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/dag"
@@ -22,8 +20,8 @@ var _ = declare("AppendStream", policy{
 
 // AppendStream stores values that a running task appends to output streams.
 func (s *server) AppendStream(
-	ctx context.Context, req *connect.Request[apiv1.AppendStreamRequest],
-) (*connect.Response[apiv1.AppendStreamResponse], error) {
+	ctx context.Context, req *apiv1.AppendStreamRequest,
+) (*apiv1.AppendStreamResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AppendStream, appendStream)
 }
 
@@ -94,10 +92,8 @@ var _ = declare("ReadStream", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ReadStream reads a job's output streams. With wait_ms, it blocks until there are new events, the
 // job has finished, or the wait is over.
-func (s *server) ReadStream(
-	ctx context.Context, req *connect.Request[apiv1.ReadStreamRequest],
-) (*connect.Response[apiv1.ReadStreamResponse], error) {
-	if req.Msg.GetStale() {
+func (s *server) ReadStream(ctx context.Context, req *apiv1.ReadStreamRequest) (*apiv1.ReadStreamResponse, error) {
+	if req.GetStale() {
 		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ReadStream, readStream)
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReadStream, s.readStream)

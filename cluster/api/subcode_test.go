@@ -3,7 +3,6 @@ package api
 import (
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag/subcode"
@@ -22,12 +21,11 @@ func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
 	submit := func(job *apiv1.Job, input string) *apiv1.ErrorInfo {
 		job.Graph = testGraph(t, "a")
 		job.Input = &apiv1.Value{Inline: []byte(input)}
-		res, err := w.other.SubmitJobs(t.Context(),
-			connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
+		res, err := w.other.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return res.Msg.GetResults()[0].GetError()
+		return res.GetResults()[0].GetError()
 	}
 	if _, err := w.leader.FinishUpgrade(t.Context(), w.leader.eng.Load()); err != nil {
 		t.Fatal(err)
@@ -40,13 +38,13 @@ func TestErrors_HaveSubcodesAlsoThroughAFollower(t *testing.T) {
 	want(submit(&apiv1.Job{Id: "must start by"}, "1"), subcode.Other, "")
 
 	unknown := ulid.Make().String()
-	_, err := w.other.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: unknown}))
+	_, err := w.other.GetJob(t.Context(), &apiv1.GetJobRequest{Id: unknown})
 	want(errorinfo.Of(err), subcode.UnknownJob, "")
 	signal := &apiv1.SendSignalRequest{Id: unknown, Name: "s", Value: []byte("1")}
-	_, err = w.other.SendSignal(t.Context(), connect.NewRequest(signal))
+	_, err = w.other.SendSignal(t.Context(), signal)
 	want(errorinfo.Of(err), subcode.UnknownJob, "")
-	_, err = w.other.GetBatch(t.Context(), connect.NewRequest(&apiv1.GetBatchRequest{Id: unknown}))
+	_, err = w.other.GetBatch(t.Context(), &apiv1.GetBatchRequest{Id: unknown})
 	want(errorinfo.Of(err), subcode.UnknownBatch, "")
-	_, err = w.other.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{PageSize: 1 << 20}))
+	_, err = w.other.ListJobs(t.Context(), &apiv1.ListJobsRequest{PageSize: 1 << 20})
 	want(errorinfo.Of(err), subcode.PageSize, "")
 }

@@ -27,10 +27,8 @@ var _ = declare("SubmitJobs", policy{roles: authz.Submit, scope: authz.PerJob})
 
 // SubmitJobs returns a result for each job. A rejected job does not affect the others, except that
 // the later jobs of its unique key share a temporary rejection.
-func (s *server) SubmitJobs(
-	ctx context.Context, req *connect.Request[apiv1.SubmitJobsRequest],
-) (*connect.Response[apiv1.SubmitJobsResponse], error) {
-	convert.PropagateTrace(req.Header(), req.Msg)
+func (s *server) SubmitJobs(ctx context.Context, req *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
+	convert.PropagateTrace(requestHeader(ctx), req)
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SubmitJobs, s.submitWithWarnings)
 }
 
@@ -276,11 +274,11 @@ func stopReading(ctx, serving context.Context) (release func()) {
 func (s *server) answerSubmit(ctx context.Context, stream *submitStream, req *apiv1.SubmitJobsRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	res, err := onLeader(ctx, s, connect.NewRequest(req), apiv1connect.FanfoldClient.SubmitJobs, s.submitJobs)
+	res, err := onLeader(ctx, s, req, apiv1connect.FanfoldClient.SubmitJobs, s.submitJobs)
 	if err != nil {
 		return err
 	}
-	return stream.Send(res.Msg)
+	return stream.Send(res)
 }
 
 // submitWithWarnings is submitJobs plus a warning for each task that no connected worker runs.

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -27,12 +25,12 @@ func TestSubmitJobs_ARejectionStopsOnlyItsOwnKey(t *testing.T) {
 	}
 	// The state machine rejects the jobs of the first request, and the leader those of the second.
 	for _, first := range []string{"", "OVERLOADED"} {
-		res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(req))
+		res, err := w.client.SubmitJobs(t.Context(), req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, r := range res.Msg.Results {
+		for _, r := range res.Results {
 			got = append(got, r.GetError().GetCode())
 		}
 		if want := []string{first, "OVERLOADED", "OVERLOADED", "INVALID", ""}; !slices.Equal(got, want) {

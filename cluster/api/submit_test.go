@@ -4,23 +4,22 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 func TestSubmitJobs_SaysWhenNobodyTakesATask(t *testing.T) {
 	w := newServerWorld(t)
 	w.work(testHello(3))
 	job := func(task string) *apiv1.Job { return &apiv1.Job{Graph: testGraph(t, task)} }
-	res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+	res, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{
 		Jobs: []*apiv1.Job{job("a"), job("ab"), job("ab"), {Graph: []byte("{")}},
-	}))
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := res.Msg.GetResults()
+	r := res.GetResults()
 	if len(r[0].GetNotes()) > 0 || r[3].GetError() == nil || len(r[3].GetNotes()) > 0 {
 		t.Errorf("%v", r)
 	}
@@ -34,17 +33,16 @@ func TestSubmitJobs_SaysWhenNobodyTakesATask(t *testing.T) {
 func TestSubmitJobs_KeepsTheCallersTrace(t *testing.T) {
 	w := newServerWorld(t)
 	submit := func(jobs ...*apiv1.Job) map[string]string {
-		req := connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: jobs})
-		req.Header().Set("traceparent", "00-1-2-01")
-		res, err := w.client.SubmitJobs(t.Context(), req)
+		req := &apiv1.SubmitJobsRequest{Jobs: jobs}
+		res, err := w.client.SubmitJobs(wire.WithHeader(t.Context(), "traceparent", "00-1-2-01"), req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		job, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: res.Msg.GetResults()[0].GetId()}))
+		job, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: res.GetResults()[0].GetId()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return job.Msg.GetJob().GetHeaders()
+		return job.GetJob().GetHeaders()
 	}
 	job := func(headers map[string]string) *apiv1.Job {
 		return &apiv1.Job{Graph: testGraph(t, "a"), Options: &apiv1.JobOptions{Headers: headers}}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -26,9 +25,7 @@ var _ = declare("SaveTask", policy{
 })
 
 // SaveTask stores a checkpoint of a running task.
-func (s *server) SaveTask(
-	ctx context.Context, req *connect.Request[apiv1.SaveTaskRequest],
-) (*connect.Response[apiv1.SaveTaskResponse], error) {
+func (s *server) SaveTask(ctx context.Context, req *apiv1.SaveTaskRequest) (*apiv1.SaveTaskResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SaveTask,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SaveTaskRequest) (*apiv1.SaveTaskResponse, error) {
 			id, err := convert.ParseJobID(q.GetJob())
@@ -61,9 +58,7 @@ var _ = declare("TellJob", policy{
 })
 
 // TellJob stores the attributes or the value that a running task publishes for its job.
-func (s *server) TellJob(
-	ctx context.Context, req *connect.Request[apiv1.TellJobRequest],
-) (*connect.Response[apiv1.TellJobResponse], error) {
+func (s *server) TellJob(ctx context.Context, req *apiv1.TellJobRequest) (*apiv1.TellJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TellJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TellJobRequest) (*apiv1.TellJobResponse, error) {
 			id, err := convert.ParseJobID(q.GetJob())
@@ -100,10 +95,8 @@ func runningTaskTarget(s *server, _ *authz.Actor, msg proto.Message) *authz.Targ
 var _ = declare("ListShown", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListShown returns the values that a job's tasks have published.
-func (s *server) ListShown(
-	ctx context.Context, req *connect.Request[apiv1.ListShownRequest],
-) (*connect.Response[apiv1.ListShownResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListShown, listShown)
+func (s *server) ListShown(ctx context.Context, req *apiv1.ListShownRequest) (*apiv1.ListShownResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListShown, listShown)
 }
 
 func listShown(v *fsm.View, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse, error) {
@@ -124,10 +117,8 @@ func listShown(v *fsm.View, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse
 var _ = declare("ListSaved", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // ListSaved returns the checkpoints of an unfinished task.
-func (s *server) ListSaved(
-	ctx context.Context, req *connect.Request[apiv1.ListSavedRequest],
-) (*connect.Response[apiv1.ListSavedResponse], error) {
-	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListSaved,
+func (s *server) ListSaved(ctx context.Context, req *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {
+	return serveRead(ctx, s, req, req.GetStale(), apiv1connect.FanfoldClient.ListSaved,
 		func(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {
 			if err := mayReadStep(ctx, v, q.GetId(), q.GetNamespace(), q.GetStep()); err != nil {
 				return nil, err
@@ -166,10 +157,8 @@ var _ = declare("ListTasks", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListTasks lists a job's tasks. Unless the read is stale, it includes the progress of running
 // tasks.
-func (s *server) ListTasks(
-	ctx context.Context, req *connect.Request[apiv1.ListTasksRequest],
-) (*connect.Response[apiv1.ListTasksResponse], error) {
-	if isStale(req.Msg.GetConsistency()) {
+func (s *server) ListTasks(ctx context.Context, req *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+	if isStale(req.GetConsistency()) {
 		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListTasks, listTasks)
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ListTasks,
@@ -240,9 +229,9 @@ func taskToken(token string) (after fsm.TaskRef, err error) {
 var _ = declare("ListAttempts", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListAttempts(
-	ctx context.Context, req *connect.Request[apiv1.ListAttemptsRequest],
-) (*connect.Response[apiv1.ListAttemptsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListAttempts, listAttempts)
+	ctx context.Context, req *apiv1.ListAttemptsRequest,
+) (*apiv1.ListAttemptsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListAttempts, listAttempts)
 }
 
 func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
@@ -307,10 +296,8 @@ var _ = declare("ListLogs", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListLogs reads a job's log. With wait_ms, it blocks until there are new lines, the job has
 // finished, or the wait is over.
-func (s *server) ListLogs(
-	ctx context.Context, req *connect.Request[apiv1.ListLogsRequest],
-) (*connect.Response[apiv1.ListLogsResponse], error) {
-	if req.Msg.GetStale() {
+func (s *server) ListLogs(ctx context.Context, req *apiv1.ListLogsRequest) (*apiv1.ListLogsResponse, error) {
+	if req.GetStale() {
 		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListLogs, listLogs)
 	}
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ListLogs, s.listLogs)

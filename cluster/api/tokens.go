@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/secret"
@@ -18,9 +16,7 @@ import (
 
 var _ = declare("CreateToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
-func (s *server) CreateToken(
-	ctx context.Context, req *connect.Request[apiv1.CreateTokenRequest],
-) (*connect.Response[apiv1.CreateTokenResponse], error) {
+func (s *server) CreateToken(ctx context.Context, req *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateToken,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
 			role, ok := fsm.ParseRole(q.GetRole())
@@ -57,9 +53,7 @@ func (s *server) CreateToken(
 
 var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
-func (s *server) DeleteToken(
-	ctx context.Context, req *connect.Request[apiv1.DeleteTokenRequest],
-) (*connect.Response[apiv1.DeleteTokenResponse], error) {
+func (s *server) DeleteToken(ctx context.Context, req *apiv1.DeleteTokenRequest) (*apiv1.DeleteTokenResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteToken,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteTokenRequest) (*apiv1.DeleteTokenResponse, error) {
 			if err := convert.CheckName("token", q.GetName()); err != nil {
@@ -72,9 +66,7 @@ func (s *server) DeleteToken(
 
 var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster})
 
-func (s *server) ListTokens(
-	ctx context.Context, req *connect.Request[apiv1.ListTokensRequest],
-) (*connect.Response[apiv1.ListTokensResponse], error) {
+func (s *server) ListTokens(ctx context.Context, req *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 	list, err := serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.ListTokens,
 		func(v *fsm.View, _ *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 			res := &apiv1.ListTokensResponse{Index: v.Index()}
@@ -86,7 +78,7 @@ func (s *server) ListTokens(
 			return res, nil
 		})
 	if err == nil && s.auth.Closed {
-		list.Header().Set(secret.ClosedHeader, s.cfg.Secrets())
+		setResponseHeader(ctx, secret.ClosedHeader, s.cfg.Secrets())
 	}
 	return list, err
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -17,7 +16,7 @@ func TestTypedGraph_IsUsedOnlyAfterTheUpgrade(t *testing.T) {
 	worker, _ := w.work(hello)
 	for _, want := range []string{"plain", "typed"} {
 		job := &apiv1.Job{Id: ulid.Make().String(), Graph: testGraph(t, "plain"), TypedGraph: testGraph(t, "typed"), Input: &apiv1.Value{Inline: []byte("1")}}
-		if _, err := w.other.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+		if _, err := w.other.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {
 			t.Fatal(err)
 		}
 		if got := worker.assignment().GetKind(); got != want {

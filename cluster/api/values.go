@@ -23,9 +23,7 @@ import (
 var _ = declare("PutChunk", policy{roles: authz.Submit | authz.Work, scope: authz.Unscoped})
 
 // PutChunk uploads a chunk of a blob. The state machine rejects a value whose blob is incomplete.
-func (s *server) PutChunk(
-	ctx context.Context, req *connect.Request[apiv1.PutChunkRequest],
-) (*connect.Response[apiv1.PutChunkResponse], error) {
+func (s *server) PutChunk(ctx context.Context, req *apiv1.PutChunkRequest) (*apiv1.PutChunkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PutChunk,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PutChunkRequest) (*apiv1.PutChunkResponse, error) {
 			switch {
@@ -44,7 +42,7 @@ func (s *server) PutChunk(
 			if r := refuseChunk(eng, q); r != nil {
 				return nil, r
 			}
-			namespace := uploadNamespace(authz.FromContext(ctx), req.Header().Get(wire.NamespaceHeader))
+			namespace := uploadNamespace(authz.FromContext(ctx), requestHeader(ctx).Get(wire.NamespaceHeader))
 			index, err := eng.PutChunk(engine.For(ctx, namespace), &fsmpb.PutChunk{
 				Blob: q.GetBlob(), Index: q.GetIndex(), Data: q.GetData(),
 			})
@@ -70,12 +68,12 @@ var _ = declare("ReadValue", policy{roles: authz.Read | authz.Work, scope: authz
 // ReadValue streams a value in frames of 256 KiB. It reads from one view, so the value is
 // consistent even if the job changes meanwhile.
 func (s *server) ReadValue(
-	ctx context.Context, req *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse],
+	ctx context.Context, req *apiv1.ReadValueRequest, stream *connect.ServerStream[apiv1.ReadValueResponse],
 ) error {
-	if err := s.authorize(ctx, req.Msg); err != nil {
+	if err := s.authorize(ctx, req); err != nil {
 		return s.fail(err)
 	}
-	return s.fail(s.readValue(ctx, req.Msg, req.Header().Get(authz.ForwardedHeader) != "", frameWriter{stream}))
+	return s.fail(s.readValue(ctx, req, isForwarded(ctx), frameWriter{stream}))
 }
 
 // readValueAtLeader is readValue on a follower.
@@ -86,11 +84,11 @@ func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueReques
 	}
 	call, cancel := s.untilDeposed(ctx, leader)
 	defer cancel()
-	req := connect.NewRequest(q)
-	if err := s.markForwarded(ctx, req.Header(), leader); err != nil {
+	call, outgoing := connect.NewClientContext(call)
+	if err := s.markForwarded(ctx, outgoing.RequestHeader(), leader); err != nil {
 		return err
 	}
-	stream, err := s.peers.client(leader).ReadValue(call, req)
+	stream, err := s.peers.client(leader).ReadValue(call, q)
 	if err != nil {
 		return s.forwardFailed(ctx, leader, err)
 	}
@@ -203,6 +201,12 @@ func writeValue(w io.Writer, v *fsm.View, j *fsm.JobView, q *apiv1.ReadValueRequ
 
 // backend adapts the server to package httpapi.
 type backend struct{ *server }
+
+// Upload is like PutChunk, for a chunk that counts against a namespace.
+func (b backend) Upload(ctx context.Context, namespace string, q *apiv1.PutChunkRequest) error {
+	_, err := b.PutChunk(withHeader(ctx, wire.NamespaceHeader, namespace), q)
+	return err
+}
 
 // CopyValue is like ReadValue, but writes the value to w.
 func (b backend) CopyValue(ctx context.Context, q *apiv1.ReadValueRequest, w io.Writer) error {

@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/dashboard"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -28,7 +26,7 @@ func bigValue(t *testing.T, w *serverWorld, size int) bigDoc {
 		chunk := doc[i*convert.InlineMax : min(len(doc), (i+1)*convert.InlineMax)]
 		sum := sha256.Sum256(chunk)
 		sums = append(sums, sum[:]...)
-		if _, err := w.other.PutChunk(t.Context(), connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk})); err != nil {
+		if _, err := w.other.PutChunk(t.Context(), &apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -38,7 +36,7 @@ func bigValue(t *testing.T, w *serverWorld, size int) bigDoc {
 
 func readValue(t *testing.T, client apiv1connect.FanfoldClient, req *apiv1.ReadValueRequest) []byte {
 	t.Helper()
-	s, err := client.ReadValue(t.Context(), connect.NewRequest(req))
+	s, err := client.ReadValue(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,13 +58,13 @@ func TestReadValue_ALargeInputReachesTheWorkerAsAStream(t *testing.T) {
 	w := newServerWorld(t)
 	worker, _ := w.work(testHello(1))
 	big := bigValue(t, w, convert.InlineMax+100)
-	res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+	res, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{
 		Jobs: []*apiv1.Job{{Graph: testGraph(t, "a"), Input: big.value}},
-	}))
-	if err != nil || res.Msg.GetResults()[0].GetError() != nil {
+	})
+	if err != nil || res.GetResults()[0].GetError() != nil {
 		t.Fatalf("%v, %v", res, err)
 	}
-	id := res.Msg.GetResults()[0].GetId()
+	id := res.GetResults()[0].GetId()
 	a := worker.assignment()
 	if !a.GetLarge() || len(a.GetInput()) != 0 {
 		t.Fatalf("%v", a)
@@ -135,14 +133,14 @@ func TestReadValue_TheGraphOfAJobIsThatOfTheNext(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
 	for range 2 {
-		res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+		res, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{
 			Jobs: []*apiv1.Job{{Graph: graph, Input: &apiv1.Value{Inline: []byte("1")}}},
-		}))
-		if err != nil || res.Msg.GetResults()[0].GetError() != nil {
+		})
+		if err != nil || res.GetResults()[0].GetError() != nil {
 			t.Fatalf("%v, %v", res, err)
 		}
 		again := readValue(t, w.client, &apiv1.ReadValueRequest{
-			Id: res.Msg.GetResults()[0].GetId(), What: &apiv1.ReadValueRequest_Graph{Graph: true},
+			Id: res.GetResults()[0].GetId(), What: &apiv1.ReadValueRequest_Graph{Graph: true},
 		})
 		if !bytes.Equal(again, graph) {
 			t.Errorf("%s, want %s", again, graph)
@@ -164,7 +162,7 @@ func TestReadValue_AMissingValueIsAnError(t *testing.T) {
 		"no id":                   {&apiv1.ReadValueRequest{}, "INVALID"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			wantCode(t, receiveAll(w.client.ReadValue(t.Context(), connect.NewRequest(c.q))), c.code)
+			wantCode(t, receiveAll(w.client.ReadValue(t.Context(), c.q)), c.code)
 		})
 	}
 }
@@ -176,9 +174,9 @@ func TestPutChunk_InvalidChunksAreRejected(t *testing.T) {
 		"INVALID":   {Blob: id[:3], Data: []byte("x")},
 		"TOO_LARGE": {Blob: id, Data: make([]byte, convert.InlineMax+1)},
 	} {
-		_, err := w.client.PutChunk(t.Context(), connect.NewRequest(q))
+		_, err := w.client.PutChunk(t.Context(), q)
 		wantCode(t, err, code)
 	}
-	_, err := w.client.PutChunk(t.Context(), connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: 1, Data: []byte("out of order")}))
+	_, err := w.client.PutChunk(t.Context(), &apiv1.PutChunkRequest{Blob: id, Index: 1, Data: []byte("out of order")})
 	wantCode(t, err, "INVALID")
 }

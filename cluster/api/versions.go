@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/offers"
@@ -33,9 +31,7 @@ func expiresAfter(d time.Duration) (over func() bool) {
 
 var _ = declare("BindJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
-func (s *server) BindJob(
-	ctx context.Context, req *connect.Request[apiv1.BindJobRequest],
-) (*connect.Response[apiv1.BindJobResponse], error) {
+func (s *server) BindJob(ctx context.Context, req *apiv1.BindJobRequest) (*apiv1.BindJobResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BindJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BindJobRequest) (*apiv1.BindJobResponse, error) {
 			if err := convert.CheckVersion(q.GetVersion()); err != nil {
@@ -59,9 +55,7 @@ func (s *server) BindJob(
 var _ = declare("RollJobs", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
 
 // RollJobs pins many jobs to another version, one page per call.
-func (s *server) RollJobs(
-	ctx context.Context, req *connect.Request[apiv1.RollJobsRequest],
-) (*connect.Response[apiv1.RollJobsResponse], error) {
+func (s *server) RollJobs(ctx context.Context, req *apiv1.RollJobsRequest) (*apiv1.RollJobsResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RollJobs, s.rollJobs)
 }
 
@@ -124,9 +118,9 @@ var _ = declare("ListVersions", policy{roles: authz.Read, scope: authz.Namespace
 // ListVersions groups unfinished jobs by graph and version, and counts the workers that can run
 // each group.
 func (s *server) ListVersions(
-	ctx context.Context, req *connect.Request[apiv1.ListVersionsRequest],
-) (*connect.Response[apiv1.ListVersionsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListVersions, listVersions)
+	ctx context.Context, req *apiv1.ListVersionsRequest,
+) (*apiv1.ListVersionsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListVersions, listVersions)
 }
 
 func listVersions(v *fsm.View, q *apiv1.ListVersionsRequest) (*apiv1.ListVersionsResponse, error) {

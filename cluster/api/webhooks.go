@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -27,9 +26,7 @@ var _ = declare("SetWebhook", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, target: setWebhookTarget, queues: setWebhookQueues,
 })
 
-func (s *server) SetWebhook(
-	ctx context.Context, req *connect.Request[apiv1.SetWebhookRequest],
-) (*connect.Response[apiv1.SetWebhookResponse], error) {
+func (s *server) SetWebhook(ctx context.Context, req *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
 			c, made, err := s.setWebhookOf(q, s.callScope(ctx))
@@ -135,8 +132,8 @@ var hookChanges = map[string]fsmpb.WebhookChange{
 var _ = declare("ChangeWebhook", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: webhookQueues})
 
 func (s *server) ChangeWebhook(
-	ctx context.Context, req *connect.Request[apiv1.ChangeWebhookRequest],
-) (*connect.Response[apiv1.ChangeWebhookResponse], error) {
+	ctx context.Context, req *apiv1.ChangeWebhookRequest,
+) (*apiv1.ChangeWebhookResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ChangeWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ChangeWebhookRequest) (*apiv1.ChangeWebhookResponse, error) {
 			name, err := convert.ParseWebhookName(q.GetName())
@@ -167,9 +164,9 @@ func webhookQueues(e *affectedQueues, msg proto.Message) {
 var _ = declare("ListWebhooks", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListWebhooks(
-	ctx context.Context, req *connect.Request[apiv1.ListWebhooksRequest],
-) (*connect.Response[apiv1.ListWebhooksResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
+	ctx context.Context, req *apiv1.ListWebhooksRequest,
+) (*apiv1.ListWebhooksResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
 }
 
 func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhooksResponse, error) {
@@ -198,9 +195,9 @@ func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhook
 var _ = declare("ListDeliveries", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListDeliveries(
-	ctx context.Context, req *connect.Request[apiv1.ListDeliveriesRequest],
-) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
+	ctx context.Context, req *apiv1.ListDeliveriesRequest,
+) (*apiv1.ListDeliveriesResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
 }
 
 func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDeliveriesResponse, error) {
@@ -283,8 +280,8 @@ func replayQueues(e *affectedQueues, msg proto.Message) {
 }
 
 func (s *server) ReplayDelivery(
-	ctx context.Context, req *connect.Request[apiv1.ReplayDeliveryRequest],
-) (*connect.Response[apiv1.ReplayDeliveryResponse], error) {
+	ctx context.Context, req *apiv1.ReplayDeliveryRequest,
+) (*apiv1.ReplayDeliveryResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReplayDelivery,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ReplayDeliveryRequest) (*apiv1.ReplayDeliveryResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
@@ -312,8 +309,8 @@ var _ = declare("RetryDeliveriesNow", policy{
 })
 
 func (s *server) RetryDeliveriesNow(
-	ctx context.Context, req *connect.Request[apiv1.RetryDeliveriesNowRequest],
-) (*connect.Response[apiv1.RetryDeliveriesNowResponse], error) {
+	ctx context.Context, req *apiv1.RetryDeliveriesNowRequest,
+) (*apiv1.RetryDeliveriesNowResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryDeliveriesNow, s.retryDeliveriesNow)
 }
 

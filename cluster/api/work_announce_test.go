@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -18,7 +16,7 @@ func TestAnnounce_CarriesTheScopeAndNameOfItsToken(t *testing.T) {
 	poll := func(token, queue, defaults string) {
 		hello := helloTo(queue, 0)
 		hello.Kinds[0].Defaults = defaults
-		if _, err := clientAs(w.follower.url, token).PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello})); err != nil {
+		if _, err := clientAs(w.follower.url, token).PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: hello}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag"
@@ -24,9 +23,7 @@ type countedPoller struct {
 	keys   map[string]uint64
 }
 
-func (p *countedPoller) count(
-	request string, call func() (*connect.Response[apiv1.WorkResponse], error),
-) *apiv1.WorkResponse {
+func (p *countedPoller) count(request string, call func() (*apiv1.WorkResponse, error)) *apiv1.WorkResponse {
 	p.w.t.Helper()
 	before := p.w.m.Store.KeysRead()
 	res, err := call()
@@ -34,15 +31,15 @@ func (p *countedPoller) count(
 		p.w.t.Fatalf("%s: %v", request, err)
 	}
 	p.keys[request] = p.w.m.Store.KeysRead() - before
-	return res.Msg
+	return res
 }
 
 // poll polls without waiting, and checks the numbers of tasks and revocations in the response.
 func (p *countedPoller) poll(request string, tasks, revokes int, held ...*apiv1.Fence) *apiv1.WorkResponse {
 	p.w.t.Helper()
 	p.hello.Held = held
-	res := p.count(request, func() (*connect.Response[apiv1.WorkResponse], error) {
-		return p.client.PollWork(p.w.t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: p.hello}))
+	res := p.count(request, func() (*apiv1.WorkResponse, error) {
+		return p.client.PollWork(p.w.t.Context(), &apiv1.PollWorkRequest{Hello: p.hello})
 	})
 	if len(res.Assignments) != tasks || len(res.Revokes) != revokes || len(res.Welcome.Drop) > 0 {
 		p.w.t.Fatalf("%s: %v", request, res)
@@ -58,8 +55,8 @@ func (p *countedPoller) poll(request string, tasks, revokes int, held ...*apiv1.
 func (p *countedPoller) send(request string, work *apiv1.WorkRequest, revokes int, held ...*apiv1.Fence) {
 	p.w.t.Helper()
 	q := &apiv1.SendWorkRequest{Session: p.hello.Session, Work: work, Held: held}
-	res := p.count(request, func() (*connect.Response[apiv1.WorkResponse], error) {
-		return p.client.SendWork(p.w.t.Context(), connect.NewRequest(q))
+	res := p.count(request, func() (*apiv1.WorkResponse, error) {
+		return p.client.SendWork(p.w.t.Context(), q)
 	})
 	if len(res.Revokes) != revokes || (len(work.Reports) > 0 && !res.Acks[0].Accepted) {
 		p.w.t.Fatalf("%s: %v", request, res)
@@ -84,7 +81,7 @@ func (w *serverWorld) addQueues(n int) {
 	}
 	for i := range min(n, 10) {
 		limit := &apiv1.Limit{Scope: "QUEUE", Name: fmt.Sprint("q", i), Kind: "CONCURRENCY", N: 1}
-		_, err := w.client.SetLimit(w.t.Context(), connect.NewRequest(&apiv1.SetLimitRequest{Limit: limit}))
+		_, err := w.client.SetLimit(w.t.Context(), &apiv1.SetLimitRequest{Limit: limit})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -92,8 +89,8 @@ func (w *serverWorld) addQueues(n int) {
 	if n == 0 {
 		return
 	}
-	res, err := w.client.SubmitJobs(w.t.Context(), connect.NewRequest(q))
-	if err != nil || res.Msg.Results[n-1].Error != nil {
+	res, err := w.client.SubmitJobs(w.t.Context(), q)
+	if err != nil || res.Results[n-1].Error != nil {
 		w.t.Fatalf("%v, %v", res, err)
 	}
 }
@@ -127,7 +124,7 @@ func keysOfPolling(t *testing.T, queues int, limitedToken bool) map[string]uint6
 	second := p.poll("a poll that finds another task", 1, 0, first.Fence).Assignments[0]
 	p.send("a report", result(first, "1"), 0, second.Fence)
 	p.send("a heartbeat with a finished task", heartbeat, 1, first.Fence, second.Fence)
-	if _, err := admin.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: second.Job})); err != nil {
+	if _, err := admin.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: second.Job}); err != nil {
 		t.Fatal(err)
 	}
 	p.poll("a poll with a canceled task", 0, 1, second.Fence)
@@ -167,8 +164,8 @@ func TestSendWork_AnswersMoreReportsThanAStreamMayHavePending(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	res, err := w.client.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: p.hello.Session, Work: work}))
-	if err != nil || len(res.Msg.Acks) != len(work.Reports) {
+	res, err := w.client.SendWork(ctx, &apiv1.SendWorkRequest{Session: p.hello.Session, Work: work})
+	if err != nil || len(res.Acks) != len(work.Reports) {
 		t.Fatalf("%v", err)
 	}
 }

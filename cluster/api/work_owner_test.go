@@ -5,15 +5,13 @@ import (
 	"net/http"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 func (w *serverWorld) upgrade() {
 	w.t.Helper()
-	if _, err := w.client.FinishUpgrade(w.t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+	if _, err := w.client.FinishUpgrade(w.t.Context(), &apiv1.FinishUpgradeRequest{}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -22,7 +20,7 @@ func (w *serverWorld) upgrade() {
 func (w *serverWorld) wantNoRequestsFor(session uint64, a *apiv1.Assignment) {
 	w.t.Helper()
 	for _, work := range []*apiv1.WorkRequest{{Goodbye: true}, {Drain: true}, result(a, `"theirs"`)} {
-		_, err := w.other.SendWork(w.t.Context(), connect.NewRequest(&apiv1.SendWorkRequest{Session: session, Work: work}))
+		_, err := w.other.SendWork(w.t.Context(), &apiv1.SendWorkRequest{Session: session, Work: work})
 		wantCode(w.t, err, string(fsm.CodeStale))
 	}
 	for _, field := range []string{"close", "drain"} {
@@ -40,13 +38,13 @@ func TestSession_BelongsToTheWorkerThatOpenedIt(t *testing.T) {
 	hello.Nonce = []byte("0123456789abcdef")
 	owner, welcome := w.work(hello)
 	a := owner.assignment()
-	list, err := w.client.ListWorkers(t.Context(), connect.NewRequest(&apiv1.ListWorkersRequest{}))
-	if err != nil || list.Msg.Workers[0].Session != welcome.Id || welcome.Session < 1<<52 || welcome.Session >= 1<<53 {
+	list, err := w.client.ListWorkers(t.Context(), &apiv1.ListWorkersRequest{})
+	if err != nil || list.Workers[0].Session != welcome.Id || welcome.Session < 1<<52 || welcome.Session >= 1<<53 {
 		t.Fatalf("%v is listed as %v, %v", welcome, list, err)
 	}
 	// A session without a stream has nothing but its key to protect it.
 	hello.Session, hello.Held = welcome.Session, []*apiv1.Fence{a.Fence}
-	if res, err := w.other.PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello})); err != nil || !res.Msg.Welcome.Resumed {
+	if res, err := w.other.PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: hello}); err != nil || !res.Welcome.Resumed {
 		t.Fatalf("the owner's poll: %v, %v", res, err)
 	}
 
@@ -59,26 +57,26 @@ func TestSession_BelongsToTheWorkerThatOpenedIt(t *testing.T) {
 	if got := w.poll(fmt.Sprint(welcome.Id)); len(got.Tasks) > 0 || got.Session == fmt.Sprint(welcome.Session) {
 		t.Errorf("a poll with the same name took the session: %v", got)
 	}
-	_, err = w.other.PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: twin, ResumeOnly: true}))
+	_, err = w.other.PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: twin, ResumeOnly: true})
 	wantCode(t, err, string(fsm.CodeStale))
 	stranger := testHello(1)
 	stranger.Namespace, stranger.Nonce = "other", hello.Nonce
-	_, err = w.other.PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: stranger}))
+	_, err = w.other.PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: stranger})
 	wantCode(t, err, string(fsm.CodeStale))
 
 	for session, want := range map[uint64]string{welcome.Id: string(fsm.CodeStale), welcome.Session: ""} {
-		_, saveErr := w.other.SaveTask(t.Context(), connect.NewRequest(&apiv1.SaveTaskRequest{
+		_, saveErr := w.other.SaveTask(t.Context(), &apiv1.SaveTaskRequest{
 			Session: session, FenceIndex: a.Fence.Index, FencePos: a.Fence.Pos, Job: a.Job, Seq: 1, Data: []byte("1"),
-		}))
-		_, tellErr := w.other.TellJob(t.Context(), connect.NewRequest(&apiv1.TellJobRequest{
+		})
+		_, tellErr := w.other.TellJob(t.Context(), &apiv1.TellJobRequest{
 			Session: session, Fence: a.Fence, Job: a.Job, Show: "view", Value: []byte("1"),
-		}))
+		})
 		if infoOf(saveErr).GetCode() != want || infoOf(tellErr).GetCode() != want {
 			t.Errorf("as session %d: saving: %v, publishing: %v; want %q", session, saveErr, tellErr, want)
 		}
 	}
-	res, err := w.other.SendWork(t.Context(), connect.NewRequest(&apiv1.SendWorkRequest{Session: welcome.Session, Work: result(a, "1")}))
-	if err != nil || !res.Msg.Acks[0].Accepted {
+	res, err := w.other.SendWork(t.Context(), &apiv1.SendWorkRequest{Session: welcome.Session, Work: result(a, "1")})
+	if err != nil || !res.Acks[0].Accepted {
 		t.Errorf("the owner's result: %v, %v", res, err)
 	}
 }

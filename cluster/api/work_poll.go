@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/drain"
@@ -33,9 +31,7 @@ var errResponseFull = errors.New("cluster: the response is full")
 var _ = declare("PollWork", policy{roles: authz.Work, scope: authz.Namespace, queues: namedQueues})
 
 // PollWork waits for tasks on behalf of a worker that cannot keep a stream open.
-func (s *server) PollWork(
-	ctx context.Context, req *connect.Request[apiv1.PollWorkRequest],
-) (*connect.Response[apiv1.WorkResponse], error) {
+func (s *server) PollWork(ctx context.Context, req *apiv1.PollWorkRequest) (*apiv1.WorkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PollWork, s.pollWork)
 }
 
@@ -130,9 +126,7 @@ func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[f
 var _ = declare("SendWork", policy{roles: authz.Work, scope: authz.Namespace, queues: checkedByHandler})
 
 // SendWork receives the reports and the heartbeat of a polling worker.
-func (s *server) SendWork(
-	ctx context.Context, req *connect.Request[apiv1.SendWorkRequest],
-) (*connect.Response[apiv1.WorkResponse], error) {
+func (s *server) SendWork(ctx context.Context, req *apiv1.SendWorkRequest) (*apiv1.WorkResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SendWork, s.sendWork)
 }
 

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
@@ -65,11 +64,11 @@ func TestWork_ATaskCanceledBeforeItsAssignmentIsSentIsStopped(t *testing.T) {
 			w.upgrade()
 			worker := newSlowWorker(w, 8)
 			job := &apiv1.Job{Id: ulid.Make().String(), Graph: c.graph, Input: &apiv1.Value{Inline: []byte(`[1,2,3]`)}}
-			if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+			if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {
 				t.Fatal(err)
 			}
 			kept := w.submit(w.client, `1`)
-			if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: job.Id})); err != nil {
+			if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: job.Id}); err != nil {
 				t.Fatal(err)
 			}
 			var all engine.Outgoing

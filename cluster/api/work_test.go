@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
@@ -27,7 +26,7 @@ func TestWork_AStreamBeginsWithAValidHello(t *testing.T) {
 	}
 	for name, msg := range bad {
 		t.Run(name, func(t *testing.T) {
-			s := w.client.Work(t.Context())
+			s := opened(w.client.Work(t.Context()))
 			if err := s.Send(msg); err != nil && !errors.Is(err, io.EOF) {
 				t.Fatal(err)
 			}
@@ -91,7 +90,7 @@ func TestWork_AnOldWorkersLostLeaseDoesNotRepeatATaskWithCrashLimitOne(t *testin
 			t.Fatal(err)
 		}
 		job := &apiv1.Job{Id: ulid.Make().String(), Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`1`)}}
-		if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+		if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}); err != nil {
 			t.Fatal(err)
 		}
 		hello := testHello(1)
@@ -156,7 +155,7 @@ func TestWork_ACanceledJobIsRevoked(t *testing.T) {
 	worker, _ := w.work(testHello(1))
 	id := w.submit(w.client, `1`)
 	a := worker.assignment()
-	if _, err := w.client.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id})); err != nil {
+	if _, err := w.client.CancelJob(t.Context(), &apiv1.CancelJobRequest{Id: id}); err != nil {
 		t.Fatal(err)
 	}
 	revokes := worker.receive().GetRevokes()
@@ -216,13 +215,13 @@ func TestWork_ADrainingWorkerGetsNothingNew(t *testing.T) {
 		t.Fatalf("%v", msg)
 	}
 	id := w.submit(w.client, `1`)
-	res, err := w.client.ListWorkers(t.Context(), connect.NewRequest(&apiv1.ListWorkersRequest{}))
-	if err != nil || len(res.Msg.GetWorkers()) != 1 || !res.Msg.GetWorkers()[0].GetDraining() ||
-		res.Msg.GetWorkers()[0].GetSession() != welcome.GetSession() {
+	res, err := w.client.ListWorkers(t.Context(), &apiv1.ListWorkersRequest{})
+	if err != nil || len(res.GetWorkers()) != 1 || !res.GetWorkers()[0].GetDraining() ||
+		res.GetWorkers()[0].GetSession() != welcome.GetSession() {
 		t.Fatalf("%v, %v", res, err)
 	}
-	got, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id}))
-	if err != nil || got.Msg.GetJob().GetSteps()[0].GetState() != "PENDING" {
+	got, err := w.client.GetJob(t.Context(), &apiv1.GetJobRequest{Id: id})
+	if err != nil || got.GetJob().GetSteps()[0].GetState() != "PENDING" {
 		t.Fatalf("%v, %v", got, err)
 	}
 }
@@ -238,11 +237,11 @@ func TestWork_ProgressIsShownUntilTheTaskEnds(t *testing.T) {
 		for !worker.receive().GetHeartbeat() {
 			continue
 		}
-		res, err := w.other.ListTasks(t.Context(), connect.NewRequest(&apiv1.ListTasksRequest{Id: id}))
+		res, err := w.other.ListTasks(t.Context(), &apiv1.ListTasksRequest{Id: id})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return res.Msg.GetTasks()[0].GetProgress()
+		return res.GetTasks()[0].GetProgress()
 	}
 	if p := shown(); p != nil {
 		t.Fatalf("%v", p)
@@ -263,11 +262,11 @@ func TestListWorkers_SaysHowSlotsAreShared(t *testing.T) {
 	hello := testHello(3)
 	hello.Slots, hello.Strict = 8, true
 	w.work(hello)
-	res, err := w.client.ListWorkers(t.Context(), connect.NewRequest(&apiv1.ListWorkersRequest{}))
-	if err != nil || len(res.Msg.GetWorkers()) != 1 {
+	res, err := w.client.ListWorkers(t.Context(), &apiv1.ListWorkersRequest{})
+	if err != nil || len(res.GetWorkers()) != 1 {
 		t.Fatalf("%v, %v", res, err)
 	}
-	if got := res.Msg.GetWorkers()[0]; got.GetSlots() != 8 || !got.GetStrict() || got.GetQueues()[0].GetSlots() != 3 {
+	if got := res.GetWorkers()[0]; got.GetSlots() != 8 || !got.GetStrict() || got.GetQueues()[0].GetSlots() != 3 {
 		t.Fatalf("%v", got)
 	}
 }
@@ -282,9 +281,9 @@ func TestWork_ATaskWithAnUnreadableInputFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := ulid.Make()
-	if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
+	if _, err := w.client.SubmitJobs(t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
 		{Id: id.String(), Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`7`)}},
-	}})); err != nil {
+	}}); err != nil {
 		t.Fatal(err)
 	}
 	next := w.submit(w.client, `1`)
@@ -314,11 +313,11 @@ func TestClusterStatus_NamesATaskThatIsAlwaysReleased(t *testing.T) {
 		worker.send(release)
 		worker.ack()
 	}
-	status, err := w.client.ClusterStatus(t.Context(), connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	status, err := w.client.ClusterStatus(t.Context(), &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := status.Msg.GetReleasedTasks(); len(got) != 1 || got[0].GetJob() != job || got[0].GetStep() != "only" {
+	if got := status.GetReleasedTasks(); len(got) != 1 || got[0].GetJob() != job || got[0].GetStep() != "only" {
 		t.Errorf("the released tasks are %v", got)
 	}
 }

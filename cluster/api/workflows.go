@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -26,9 +25,9 @@ func (s *server) requireCatalog() error {
 var _ = declare("ListWorkflows", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListWorkflows(
-	ctx context.Context, req *connect.Request[apiv1.ListWorkflowsRequest],
-) (*connect.Response[apiv1.ListWorkflowsResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWorkflows,
+	ctx context.Context, req *apiv1.ListWorkflowsRequest,
+) (*apiv1.ListWorkflowsResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.ListWorkflows,
 		func(v *fsm.View, q *apiv1.ListWorkflowsRequest) (*apiv1.ListWorkflowsResponse, error) {
 			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
@@ -45,10 +44,8 @@ func (s *server) ListWorkflows(
 
 var _ = declare("GetWorkflow", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetWorkflow(
-	ctx context.Context, req *connect.Request[apiv1.GetWorkflowRequest],
-) (*connect.Response[apiv1.GetWorkflowResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetWorkflow,
+func (s *server) GetWorkflow(ctx context.Context, req *apiv1.GetWorkflowRequest) (*apiv1.GetWorkflowResponse, error) {
+	return serveRead(ctx, s, req, isStale(req.GetConsistency()), apiv1connect.FanfoldClient.GetWorkflow,
 		func(v *fsm.View, q *apiv1.GetWorkflowRequest) (*apiv1.GetWorkflowResponse, error) {
 			w, err := s.currentWorkflow(v, q)
 			if err != nil {
@@ -69,8 +66,8 @@ var _ = declare("DescribeSignal", policy{roles: authz.Read, scope: authz.Namespa
 const maxSignalTasks = 100
 
 func (s *server) DescribeSignal(
-	ctx context.Context, req *connect.Request[apiv1.DescribeSignalRequest],
-) (*connect.Response[apiv1.DescribeSignalResponse], error) {
+	ctx context.Context, req *apiv1.DescribeSignalRequest,
+) (*apiv1.DescribeSignalResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DescribeSignal, func(
 		_ context.Context, eng *engine.Engine, q *apiv1.DescribeSignalRequest,
 	) (*apiv1.DescribeSignalResponse, error) {
@@ -88,8 +85,8 @@ func (s *server) DescribeSignal(
 var _ = declare("DeleteWorkflow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
 
 func (s *server) DeleteWorkflow(
-	ctx context.Context, req *connect.Request[apiv1.DeleteWorkflowRequest],
-) (*connect.Response[apiv1.DeleteWorkflowResponse], error) {
+	ctx context.Context, req *apiv1.DeleteWorkflowRequest,
+) (*apiv1.DeleteWorkflowResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteWorkflow, func(
 		ctx context.Context, eng *engine.Engine, q *apiv1.DeleteWorkflowRequest,
 	) (*apiv1.DeleteWorkflowResponse, error) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
@@ -32,8 +31,8 @@ var _ = declare("AnnounceWorkflows", policy{roles: authz.Work, scope: authz.Name
 
 // AnnounceWorkflows stores the workflows that a worker may announce, and warns about the others.
 func (s *server) AnnounceWorkflows(
-	ctx context.Context, req *connect.Request[apiv1.AnnounceWorkflowsRequest],
-) (*connect.Response[apiv1.AnnounceWorkflowsResponse], error) {
+	ctx context.Context, req *apiv1.AnnounceWorkflowsRequest,
+) (*apiv1.AnnounceWorkflowsResponse, error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AnnounceWorkflows, s.announceWorkflows)
 }
 

@@ -222,21 +222,21 @@ func testGraph(t testing.TB, task string) []byte {
 
 func (w *serverWorld) submit(client apiv1connect.FanfoldClient, input string) string {
 	w.t.Helper()
-	res, err := client.SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
-		{Id: ulid.Make().String(), Graph: testGraph(w.t, "a"), Input: &apiv1.Value{Inline: []byte(input)}}}}))
+	res, err := client.SubmitJobs(w.t.Context(), &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
+		{Id: ulid.Make().String(), Graph: testGraph(w.t, "a"), Input: &apiv1.Value{Inline: []byte(input)}}}})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if e := res.Msg.GetResults()[0].GetError(); e != nil {
+	if e := res.GetResults()[0].GetError(); e != nil {
 		w.t.Fatalf("refused: %v", e)
 	}
-	return res.Msg.GetResults()[0].GetId()
+	return res.GetResults()[0].GetId()
 }
 
 // testWorker is the client's side of a Work stream.
 type testWorker struct {
 	t      testing.TB
-	stream *connect.BidiStreamForClient[apiv1.WorkRequest, apiv1.WorkResponse]
+	stream *connect.BidiStreamForClientSimple[apiv1.WorkRequest, apiv1.WorkResponse]
 
 	// Received and not asked for yet.
 	assignments []*apiv1.Assignment
@@ -245,7 +245,7 @@ type testWorker struct {
 
 func (w *serverWorld) work(hello *apiv1.Hello) (*testWorker, *apiv1.Welcome) {
 	w.t.Helper()
-	worker := &testWorker{t: w.t, stream: w.client.Work(w.t.Context())}
+	worker := &testWorker{t: w.t, stream: opened(w.client.Work(w.t.Context()))}
 	worker.send(&apiv1.WorkRequest{Hello: hello})
 	return worker, worker.receive().GetWelcome()
 }
@@ -339,4 +339,12 @@ func wantCode(t testing.TB, err error, code string) *apiv1.ErrorInfo {
 	}
 	t.Fatalf("error %v has no detail, want %s", err, code)
 	return nil
+}
+
+// opened returns a new stream. Opening one fails only if its context has ended.
+func opened[S any](stream S, err error) S {
+	if err != nil {
+		panic(err)
+	}
+	return stream
 }

@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -26,9 +24,9 @@ const actionReason = "manually, from the dashboard"
 type action func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (to string, err error)
 
 // on builds an action from one API call, the same that the command line makes.
-func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *connect.Request[Q]) (*connect.Response[R], error), q func(ns, name string) *Q) action {
+func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *Q) (*R, error), q func(ns, name string) *Q) action {
 	return func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		_, err := f(api, ctx, connect.NewRequest(q(form.Get("namespace"), form.Get("name"))))
+		_, err := f(api, ctx, q(form.Get("namespace"), form.Get("name")))
 		return "", err
 	}
 }

@@ -3,13 +3,13 @@ package dashboard
 import (
 	"context"
 	"errors"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/secret"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -47,14 +47,15 @@ type tokensView struct {
 }
 
 func (d *dashboard) tokens(ctx context.Context, _ url.Values, _ *pageState) (any, error) {
-	res, err := d.api.ListTokens(ctx, connect.NewRequest(&apiv1.ListTokensRequest{}))
+	ctx, call := connect.NewClientContext(context.WithValue(ctx, limitKey{}, math.MaxInt))
+	res, err := d.client().ListTokens(ctx, &apiv1.ListTokensRequest{})
 	if err != nil {
 		return nil, err
 	}
 	return &tokensView{
-		Tokens: first(res.Msg.GetTokens()),
+		Tokens: first(res.GetTokens()),
 		Roles:  []string{"read", "submit", "work", "operate", "backup", "join", "admin"},
-		Closed: res.Header().Get(secret.ClosedHeader) != "",
+		Closed: call.ResponseHeader().Get(secret.ClosedHeader) != "",
 	}, nil
 }
 

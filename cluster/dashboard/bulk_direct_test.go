@@ -16,15 +16,11 @@ import (
 // submitterNode is the API for the role submit: it cancels jobs, but starts no bulk operation.
 type submitterNode struct{ node }
 
-func (n *submitterNode) StartBulk(
-	context.Context, *connect.Request[apiv1.StartBulkRequest],
-) (*connect.Response[apiv1.StartBulkResponse], error) {
+func (n *submitterNode) StartBulk(context.Context, *apiv1.StartBulkRequest) (*apiv1.StartBulkResponse, error) {
 	return nil, connect.NewError(connect.CodePermissionDenied, errors.New("needs the role operate"))
 }
 
-func (n *submitterNode) ListJobs(
-	context.Context, *connect.Request[apiv1.ListJobsRequest],
-) (*connect.Response[apiv1.ListJobsResponse], error) {
+func (n *submitterNode) ListJobs(context.Context, *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
 	return answer(&apiv1.ListJobsResponse{Jobs: []*apiv1.JobStatus{
 		{Id: "later", State: "RUNNING", CreatedMs: 30},
 		{Id: "counted", State: "RUNNING", CreatedMs: 10},
@@ -32,10 +28,8 @@ func (n *submitterNode) ListJobs(
 	}})
 }
 
-func (n *submitterNode) CancelJob(
-	_ context.Context, r *connect.Request[apiv1.CancelJobRequest],
-) (*connect.Response[apiv1.CancelJobResponse], error) {
-	n.done = append(n.done, r.Msg.GetId())
+func (n *submitterNode) CancelJob(_ context.Context, r *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
+	n.done = append(n.done, r.GetId())
 	return answer(&apiv1.CancelJobResponse{})
 }
 

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -23,7 +21,7 @@ func (d *dashboard) previewCall(ctx context.Context) glance.PreviewCall {
 
 func callWithin[Q, R any](
 	ctx context.Context, limit time.Duration,
-	method func(context.Context, *connect.Request[Q]) (*connect.Response[R], error),
+	method func(context.Context, *Q) (*R, error),
 ) func(*Q) (*R, error) {
 	began := time.Now()
 	return func(q *Q) (*R, error) {

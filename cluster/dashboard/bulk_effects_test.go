@@ -18,9 +18,7 @@ import (
 // familyNode has jobs whose cancellation may fail a parent.
 type familyNode struct{ submitterNode }
 
-func (*familyNode) PreviewBulk(
-	context.Context, *connect.Request[apiv1.PreviewBulkRequest],
-) (*connect.Response[apiv1.PreviewBulkResponse], error) {
+func (*familyNode) PreviewBulk(context.Context, *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
 	return answer(&apiv1.PreviewBulkResponse{Effects: &apiv1.BulkEffects{
 		Effects:    []*apiv1.BulkEffect{{Kind: glance.ParentFails, Count: &apiv1.BulkCount{Jobs: 1}}},
 		KeyHolders: []string{"holder"},
@@ -64,10 +62,8 @@ type changedNode struct {
 	byFilter, byID *apiv1.PreviewBulkResponse
 }
 
-func (n *changedNode) PreviewBulk(
-	_ context.Context, r *connect.Request[apiv1.PreviewBulkRequest],
-) (*connect.Response[apiv1.PreviewBulkResponse], error) {
-	if len(r.Msg.GetJobs()) > 0 {
+func (n *changedNode) PreviewBulk(_ context.Context, r *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
+	if len(r.GetJobs()) > 0 {
 		return answer(n.byID)
 	}
 	return answer(n.byFilter)
@@ -108,20 +104,16 @@ func TestBulk_DoesNothingIfThereIsANewKindOfConsequence(t *testing.T) {
 // parentNode retries only "parent", which resumes "resumed", but not "tolerated".
 type parentNode struct{ submitterNode }
 
-func (*parentNode) RetryJob(
-	_ context.Context, r *connect.Request[apiv1.RetryJobRequest],
-) (*connect.Response[apiv1.RetryJobResponse], error) {
-	if r.Msg.GetId() != "parent" {
+func (*parentNode) RetryJob(_ context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+	if r.GetId() != "parent" {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("rejected"))
 	}
 	return answer(new(apiv1.RetryJobResponse))
 }
 
-func (*parentNode) GetJob(
-	_ context.Context, r *connect.Request[apiv1.GetJobRequest],
-) (*connect.Response[apiv1.GetJobResponse], error) {
+func (*parentNode) GetJob(_ context.Context, r *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
 	states := map[string]string{"parent": "RUNNING", "resumed": "RUNNING", "tolerated": "FAILURE"}
-	return answer(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{State: states[r.Msg.GetId()]}})
+	return answer(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{State: states[r.GetId()]}})
 }
 
 func TestBulk_ReportsOnlyTheChildrenThatDoNotRunAgain(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/cluster/internal/bulk"
@@ -18,36 +17,30 @@ import (
 )
 
 // PreviewBulk has two pages.
-func (n *node) PreviewBulk(
-	_ context.Context, r *connect.Request[apiv1.PreviewBulkRequest],
-) (*connect.Response[apiv1.PreviewBulkResponse], error) {
+func (n *node) PreviewBulk(_ context.Context, r *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
 	page := &apiv1.PreviewBulkResponse{
-		Workflows: []*apiv1.BulkCount{{Jobs: 3}}, Rejected: 1, LastRejection: evil, Cutoff: r.Msg.GetOperation().GetCutoff(),
+		Workflows: []*apiv1.BulkCount{{Jobs: 3}}, Rejected: 1, LastRejection: evil, Cutoff: r.GetOperation().GetCutoff(),
 	}
-	if len(r.Msg.GetJobs()) > 0 {
+	if len(r.GetJobs()) > 0 {
 		page.Rejected = 0
 	}
 	page.Effects = new(apiv1.BulkEffects)
-	if r.Msg.GetPageToken() == "" && len(r.Msg.GetJobs()) == 0 {
+	if r.GetPageToken() == "" && len(r.GetJobs()) == 0 {
 		page.Cutoff = 77
 		page.NextPageToken = id
 	}
 	return answer(page)
 }
 
-func (n *node) StartBulk(
-	_ context.Context, r *connect.Request[apiv1.StartBulkRequest],
-) (*connect.Response[apiv1.StartBulkResponse], error) {
-	op := r.Msg.GetOperation()
+func (n *node) StartBulk(_ context.Context, r *apiv1.StartBulkRequest) (*apiv1.StartBulkResponse, error) {
+	op := r.GetOperation()
 	action := strings.TrimSpace(op.GetAction() + " " + op.GetFrom())
 	n.done = append(n.done, action+": "+bulk.Describe(op.GetFilter()),
-		fmt.Sprintf("%d jobs until %d", r.Msg.GetExpected(), op.GetCutoff()))
+		fmt.Sprintf("%d jobs until %d", r.GetExpected(), op.GetCutoff()))
 	return answer(&apiv1.StartBulkResponse{})
 }
 
-func (n *node) ListBulks(
-	context.Context, *connect.Request[apiv1.ListBulksRequest],
-) (*connect.Response[apiv1.ListBulksResponse], error) {
+func (n *node) ListBulks(context.Context, *apiv1.ListBulksRequest) (*apiv1.ListBulksResponse, error) {
 	return answer(&apiv1.ListBulksResponse{Bulks: []*apiv1.BulkStatus{{
 		Id: id, State: "RUNNING", Filter: evil, Waiting: evil, LastRejection: evil,
 		Request: &apiv1.StartBulkRequest{Reason: evil, Operation: &apiv1.BulkOperation{Action: "REWIND", From: evil}},

@@ -96,9 +96,9 @@ type dashboard struct {
 	pages map[string]page // by file name
 	live  chan struct{}   // semaphore that limits the live streams
 
-	streams func() apiv1connect.FanfoldClient
-	clocks  clocks
-	rates   sharedRates
+	client func() apiv1connect.FanfoldClient
+	clocks clocks
+	rates  sharedRates
 }
 
 // formerNames keeps the bookmarks of pages working that were merged into another.
@@ -106,7 +106,7 @@ var formerNames = map[string]string{"retries": "errors", "dead": "errors"}
 
 // New returns the handler for the URLs under Path. api is the node's own API.
 func New(api apiv1connect.FanfoldHandler) http.Handler {
-	d := &dashboard{api: api, streams: streams(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
+	d := &dashboard{api: api, client: localClient(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
 	for _, p := range []struct {
 		name string
 		page page

@@ -39,9 +39,9 @@ type node struct {
 	done    []string
 }
 
-func answer[R any](r *R) (*connect.Response[R], error) { return connect.NewResponse(r), nil }
+func answer[R any](r *R) (*R, error) { return r, nil }
 
-func (n *node) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+func (n *node) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
 	return answer(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: n.leader, Counters: &apiv1.Counters{},
 		Nodes: []*apiv1.Node{
 			{Id: "n1", ApiAddress: n.address, Reachable: true}, {Id: "n2", ApiAddress: "n2:7400"},
@@ -49,25 +49,25 @@ func (n *node) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStat
 		}})
 }
 
-func (n *node) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
+func (n *node) ListQueues(context.Context, *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
 	return answer(&apiv1.ListQueuesResponse{Queues: []*apiv1.Queue{{Name: evil, Pending: 3, Paused: n.paused.Load()}}})
 }
 
-func (n *node) ListWorkers(context.Context, *connect.Request[apiv1.ListWorkersRequest]) (*connect.Response[apiv1.ListWorkersResponse], error) {
+func (n *node) ListWorkers(context.Context, *apiv1.ListWorkersRequest) (*apiv1.ListWorkersResponse, error) {
 	return answer(&apiv1.ListWorkersResponse{Workers: []*apiv1.Worker{{Name: evil, Kinds: []*apiv1.TaskKind{{Name: evil}}, Version: evil, Stuck: 1,
 		Queues: []*apiv1.QueueSlots{{Queue: evil, Slots: 2}}, Running: []*apiv1.RunningTask{{Job: id, Task: evil, Stuck: true}}}}})
 }
 
-func (n *node) ListWorkflows(context.Context, *connect.Request[apiv1.ListWorkflowsRequest]) (*connect.Response[apiv1.ListWorkflowsResponse], error) {
+func (n *node) ListWorkflows(context.Context, *apiv1.ListWorkflowsRequest) (*apiv1.ListWorkflowsResponse, error) {
 	return answer(&apiv1.ListWorkflowsResponse{Workflows: []*apiv1.Workflow{{Name: evil, Workers: 2}}})
 }
 
-func (n *node) GetWorkflow(context.Context, *connect.Request[apiv1.GetWorkflowRequest]) (*connect.Response[apiv1.GetWorkflowResponse], error) {
+func (n *node) GetWorkflow(context.Context, *apiv1.GetWorkflowRequest) (*apiv1.GetWorkflowResponse, error) {
 	const graph = `{"v":1,"name":"w","steps":[{"name":"s","kind":"task","task":"t","input":{"op":"input"}}],"output":{"op":"step","step":"s"}}`
 	return answer(&apiv1.GetWorkflowResponse{Workflow: &apiv1.Workflow{Name: evil, Graph: []byte(graph), Example: strconv.Quote(evil)}})
 }
 
-func (n *node) ListVersions(context.Context, *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {
+func (n *node) ListVersions(context.Context, *apiv1.ListVersionsRequest) (*apiv1.ListVersionsResponse, error) {
 	return answer(&apiv1.ListVersionsResponse{Versions: []*apiv1.VersionStatus{
 		{Workflow: evil, Graph: "5e0c1f7a", Jobs: 3, Missing: []string{evil}}, {Version: "v0", Workers: 2},
 	}})
@@ -77,11 +77,11 @@ func (n *node) dead() *apiv1.DeadJob {
 	return &apiv1.DeadJob{Id: id, Workflow: evil, Message: evil, ErrorType: evil, Fingerprint: "00000000000000ff"}
 }
 
-func (n *node) ListDead(context.Context, *connect.Request[apiv1.ListDeadRequest]) (*connect.Response[apiv1.ListDeadResponse], error) {
+func (n *node) ListDead(context.Context, *apiv1.ListDeadRequest) (*apiv1.ListDeadResponse, error) {
 	return answer(&apiv1.ListDeadResponse{Jobs: []*apiv1.DeadJob{n.dead()}})
 }
 
-func (n *node) ListDeadGroups(context.Context, *connect.Request[apiv1.ListDeadGroupsRequest]) (*connect.Response[apiv1.ListDeadGroupsResponse], error) {
+func (n *node) ListDeadGroups(context.Context, *apiv1.ListDeadGroupsRequest) (*apiv1.ListDeadGroupsResponse, error) {
 	return answer(&apiv1.ListDeadGroupsResponse{Groups: []*apiv1.DeadGroup{{
 		Jobs: 12, Fingerprint: "00000000000000ff", Newest: n.dead(), Workflows: []string{evil},
 	}}})
@@ -98,35 +98,35 @@ func (n *node) one() *apiv1.JobStatus {
 		}}
 }
 
-func (n *node) ListJobs(_ context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
-	if r.Msg.GetTask() == "rare" && r.Msg.GetAllowPartial() {
+func (n *node) ListJobs(_ context.Context, r *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+	if r.GetTask() == "rare" && r.GetAllowPartial() {
 		return answer(&apiv1.ListJobsResponse{NextPageToken: id})
 	}
-	switch r.Msg.GetText() {
+	switch r.GetText() {
 	case "part":
 		time.Sleep(listTimeout) // as long as a page goes on asking
 		return answer(&apiv1.ListJobsResponse{NextPageToken: id, Searched: 12_500})
 	case "gone":
 		return answer(&apiv1.ListJobsResponse{Searched: 1_000_000})
 	}
-	if r.Msg.GetState() == "SUCCESS" || r.Msg.GetPageToken() != "" {
+	if r.GetState() == "SUCCESS" || r.GetPageToken() != "" {
 		return answer(&apiv1.ListJobsResponse{})
 	}
 	return answer(&apiv1.ListJobsResponse{Jobs: []*apiv1.JobStatus{n.one()}, NextPageToken: id})
 }
 
-func (n *node) GetJob(_ context.Context, r *connect.Request[apiv1.GetJobRequest]) (*connect.Response[apiv1.GetJobResponse], error) {
-	if r.Msg.GetId() != id {
+func (n *node) GetJob(_ context.Context, r *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	if r.GetId() != id {
 		return nil, connect.NewError(connect.CodeNotFound, io.EOF)
 	}
 	return answer(&apiv1.GetJobResponse{Job: n.one(), Result: &apiv1.JobResult{Result: []byte(evil)}})
 }
 
-func (n *node) ListTasks(context.Context, *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error) {
+func (n *node) ListTasks(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
 	return answer(&apiv1.ListTasksResponse{Tasks: []*apiv1.TaskStatus{{Step: evil, State: "DEAD", Error: &apiv1.TaskError{Message: evil}}}})
 }
 
-func (n *node) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadValueRequest], to *connect.ServerStream[apiv1.ReadValueResponse]) error {
+func (n *node) ReadValue(_ context.Context, r *apiv1.ReadValueRequest, to *connect.ServerStream[apiv1.ReadValueResponse]) error {
 	for range 100 {
 		if err := to.Send(&apiv1.ReadValueResponse{Data: []byte(strings.Repeat(evil, 100))}); err != nil {
 			return err
@@ -135,102 +135,101 @@ func (n *node) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadValueRe
 	return nil
 }
 
-func (n *node) ListRedrives(context.Context, *connect.Request[apiv1.ListRedrivesRequest]) (*connect.Response[apiv1.ListRedrivesResponse], error) {
+func (n *node) ListRedrives(context.Context, *apiv1.ListRedrivesRequest) (*apiv1.ListRedrivesResponse, error) {
 	return answer(&apiv1.ListRedrivesResponse{Redrives: []*apiv1.Redrive{{Id: id, State: "RUNNING", Reason: evil, Refusal: evil}}})
 }
 
-func (n *node) GetQueue(context.Context, *connect.Request[apiv1.GetQueueRequest]) (*connect.Response[apiv1.GetQueueResponse], error) {
+func (n *node) GetQueue(context.Context, *apiv1.GetQueueRequest) (*apiv1.GetQueueResponse, error) {
 	jobs := &apiv1.QueueJobs{Unfinished: &apiv1.JobTally{Jobs: 7}, Success: &apiv1.JobTally{}, Failure: &apiv1.JobTally{}, Canceled: &apiv1.JobTally{}}
 	return answer(&apiv1.GetQueueResponse{Queue: &apiv1.Queue{
 		Name: evil, Jobs: jobs, Settings: &apiv1.QueueSettings{AgeingMs: new(int64), Weights: map[string]uint32{evil: 2}},
 	}})
 }
 
-func (n *node) GetSchedule(context.Context, *connect.Request[apiv1.GetScheduleRequest]) (*connect.Response[apiv1.GetScheduleResponse], error) {
+func (n *node) GetSchedule(context.Context, *apiv1.GetScheduleRequest) (*apiv1.GetScheduleResponse, error) {
 	return answer(&apiv1.GetScheduleResponse{Schedule: &apiv1.ScheduleStatus{
 		Schedule: &apiv1.Schedule{Name: "nightly", Cron: evil, Graph: []byte("kept"),
 			Input: &apiv1.Value{Inline: []byte(evil)}}, Recent: []*apiv1.Tick{{Outcome: "REFUSED", Reason: evil}},
 	}})
 }
 
-func (n *node) SetSchedule(_ context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
-	s := r.Msg.GetSchedule()
+func (n *node) SetSchedule(_ context.Context, r *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
+	s := r.GetSchedule()
 	n.done = append(n.done, fmt.Sprintf("%s every %d cron %s graph %s", s.GetName(), s.GetEveryMs(), s.GetCron(), s.GetGraph()))
 	return answer(&apiv1.SetScheduleResponse{})
 }
 
-func (n *node) PreviewSchedule(context.Context, *connect.Request[apiv1.PreviewScheduleRequest]) (*connect.Response[apiv1.PreviewScheduleResponse], error) {
+func (n *node) PreviewSchedule(context.Context, *apiv1.PreviewScheduleRequest) (*apiv1.PreviewScheduleResponse, error) {
 	return answer(&apiv1.PreviewScheduleResponse{Ticks: []*apiv1.PreviewTick{{TickMs: 1}}})
 }
 
-func (n *node) GetBatch(context.Context, *connect.Request[apiv1.GetBatchRequest]) (*connect.Response[apiv1.GetBatchResponse], error) {
+func (n *node) GetBatch(context.Context, *apiv1.GetBatchRequest) (*apiv1.GetBatchResponse, error) {
 	return answer(&apiv1.GetBatchResponse{Batch: &apiv1.Batch{Id: id, Name: evil, State: "OPEN", Total: 3, Live: 2, DeathJob: id}})
 }
 
-func (n *node) ListBatchJobs(context.Context, *connect.Request[apiv1.ListBatchJobsRequest]) (*connect.Response[apiv1.ListBatchJobsResponse], error) {
+func (n *node) ListBatchJobs(context.Context, *apiv1.ListBatchJobsRequest) (*apiv1.ListBatchJobsResponse, error) {
 	return answer(&apiv1.ListBatchJobsResponse{Jobs: []*apiv1.BatchJob{{Id: id, State: "RUNNING"}}})
 }
 
-func (n *node) RetryJob(_ context.Context, r *connect.Request[apiv1.RetryJobRequest]) (*connect.Response[apiv1.RetryJobResponse], error) {
-	n.done = append(n.done, "retry "+r.Msg.GetId())
+func (n *node) RetryJob(_ context.Context, r *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+	n.done = append(n.done, "retry "+r.GetId())
 	return answer(&apiv1.RetryJobResponse{})
 }
 
-func (n *node) SendSignal(_ context.Context, r *connect.Request[apiv1.SendSignalRequest]) (*connect.Response[apiv1.SendSignalResponse], error) {
-	n.done = append(n.done, fmt.Sprintf("%s to %s: %s", r.Msg.GetName(), r.Msg.GetId(), r.Msg.GetValue()))
+func (n *node) SendSignal(_ context.Context, r *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
+	n.done = append(n.done, fmt.Sprintf("%s to %s: %s", r.GetName(), r.GetId(), r.GetValue()))
 	return answer(&apiv1.SendSignalResponse{})
 }
 
-func (n *node) SetLimit(_ context.Context, r *connect.Request[apiv1.SetLimitRequest]) (*connect.Response[apiv1.SetLimitResponse], error) {
-	l := r.Msg.GetLimit()
+func (n *node) SetLimit(_ context.Context, r *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
+	l := r.GetLimit()
 	n.done = append(n.done, fmt.Sprintf("%s %s %s %d in %d", l.GetScope(), l.GetName(), l.GetKind(), l.GetN(), l.GetPeriodMs()))
 	return answer(&apiv1.SetLimitResponse{})
 }
 
-func (n *node) ExplainTask(context.Context, *connect.Request[apiv1.ExplainTaskRequest]) (*connect.Response[apiv1.ExplainTaskResponse], error) {
+func (n *node) ExplainTask(context.Context, *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {
 	return answer(&apiv1.ExplainTaskResponse{
 		State: "STARTED", Reasons: []*apiv1.Reason{{Text: evil, Progress: &apiv1.Progress{Done: 3, Total: 4, Note: evil}}},
 	})
 }
 
-func (n *node) ListAttempts(_ context.Context, r *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error) {
+func (n *node) ListAttempts(_ context.Context, r *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
 	return answer(&apiv1.ListAttemptsResponse{Attempts: []*apiv1.Attempt{{
-		Step: evil, Shard: r.Msg.GetShard(), Number: 2, State: "ERROR", Worker: evil, ErrorMessage: evil, ErrorStack: evil,
+		Step: evil, Shard: r.GetShard(), Number: 2, State: "ERROR", Worker: evil, ErrorMessage: evil, ErrorStack: evil,
 	}}})
 }
 
-func (n *node) ListSaved(context.Context, *connect.Request[apiv1.ListSavedRequest]) (*connect.Response[apiv1.ListSavedResponse], error) {
+func (n *node) ListSaved(context.Context, *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {
 	return answer(&apiv1.ListSavedResponse{Saved: []*apiv1.Saved{{Slot: 1, Name: evil, Data: []byte(evil)}}})
 }
 
 // ListLogs returns one more line with each call.
-func (n *node) ListLogs(_ context.Context, r *connect.Request[apiv1.ListLogsRequest]) (*connect.Response[apiv1.ListLogsResponse], error) {
-	line := &apiv1.LogLine{Text: fmt.Sprintf("line %d %s\nforged\u202e", r.Msg.GetAfter(), evil)}
-	return answer(&apiv1.ListLogsResponse{Entries: []*apiv1.TaskLogEntry{{Line: line}}, Next: r.Msg.GetAfter() + 1})
+func (n *node) ListLogs(_ context.Context, r *apiv1.ListLogsRequest) (*apiv1.ListLogsResponse, error) {
+	line := &apiv1.LogLine{Text: fmt.Sprintf("line %d %s\nforged\u202e", r.GetAfter(), evil)}
+	return answer(&apiv1.ListLogsResponse{Entries: []*apiv1.TaskLogEntry{{Line: line}}, Next: r.GetAfter() + 1})
 }
 
-func (n *node) ListSchedules(context.Context, *connect.Request[apiv1.ListSchedulesRequest]) (*connect.Response[apiv1.ListSchedulesResponse], error) {
+func (n *node) ListSchedules(context.Context, *apiv1.ListSchedulesRequest) (*apiv1.ListSchedulesResponse, error) {
 	return answer(&apiv1.ListSchedulesResponse{Schedules: []*apiv1.ScheduleStatus{{Schedule: &apiv1.Schedule{Name: evil, Cron: evil}, Note: evil}}})
 }
 
-func (n *node) ListBatches(context.Context, *connect.Request[apiv1.ListBatchesRequest]) (*connect.Response[apiv1.ListBatchesResponse], error) {
+func (n *node) ListBatches(context.Context, *apiv1.ListBatchesRequest) (*apiv1.ListBatchesResponse, error) {
 	return answer(&apiv1.ListBatchesResponse{Batches: []*apiv1.Batch{{Id: id, Name: evil, State: "OPEN", Total: 3, Live: 2}}})
 }
 
-func (n *node) ListWebhooks(context.Context, *connect.Request[apiv1.ListWebhooksRequest]) (*connect.Response[apiv1.ListWebhooksResponse], error) {
+func (n *node) ListWebhooks(context.Context, *apiv1.ListWebhooksRequest) (*apiv1.ListWebhooksResponse, error) {
 	return answer(&apiv1.ListWebhooksResponse{Sources: []*apiv1.WebhookSourceStatus{{Name: evil}},
 		Endpoints: []*apiv1.WebhookEndpointStatus{{Name: evil, LastError: evil, Endpoint: &apiv1.WebhookEndpoint{Url: evil}}}})
 }
 
-func (n *node) ListDeliveries(context.Context, *connect.Request[apiv1.ListDeliveriesRequest]) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
+func (n *node) ListDeliveries(context.Context, *apiv1.ListDeliveriesRequest) (*apiv1.ListDeliveriesResponse, error) {
 	return answer(&apiv1.ListDeliveriesResponse{Deliveries: []*apiv1.Delivery{{
 		Id: "d1", Endpoint: evil, Event: "job.failure", Job: id, State: "FAILED", LastStatus: 500, LastError: evil,
 		Body: []byte(evil),
 	}}})
 }
 
-func (n *node) SetWebhook(_ context.Context, r *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
-	m := r.Msg
+func (n *node) SetWebhook(_ context.Context, m *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
 	if m.GetSource() != nil {
 		n.done = append(n.done, fmt.Sprintf("%s runs %s, signed as %s by %q, of %q", m.GetName().GetSource(),
 			m.GetSource().GetGraph(), m.GetSource().GetScheme(), m.GetSecrets(), m.GetSource().GetEvents()))
@@ -241,15 +240,15 @@ func (n *node) SetWebhook(_ context.Context, r *connect.Request[apiv1.SetWebhook
 	return answer(&apiv1.SetWebhookResponse{})
 }
 
-func (n *node) ListLimits(context.Context, *connect.Request[apiv1.ListLimitsRequest]) (*connect.Response[apiv1.ListLimitsResponse], error) {
+func (n *node) ListLimits(context.Context, *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
 	return answer(&apiv1.ListLimitsResponse{Limits: []*apiv1.LimitStatus{{Limit: &apiv1.Limit{Scope: "QUEUE", Name: evil, N: 3}}}})
 }
 
-func (n *node) ListTokens(context.Context, *connect.Request[apiv1.ListTokensRequest]) (*connect.Response[apiv1.ListTokensResponse], error) {
+func (n *node) ListTokens(context.Context, *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 	return answer(&apiv1.ListTokensResponse{Tokens: []*apiv1.Token{{Name: evil, Role: "read", Namespaces: []string{evil}, Queues: []string{evil}}}})
 }
 
-func (n *node) ListNamespaces(context.Context, *connect.Request[apiv1.ListNamespacesRequest]) (*connect.Response[apiv1.ListNamespacesResponse], error) {
+func (n *node) ListNamespaces(context.Context, *apiv1.ListNamespacesRequest) (*apiv1.ListNamespacesResponse, error) {
 	jobs := uint64(70)
 	return answer(&apiv1.ListNamespacesResponse{Namespaces: []*apiv1.Namespace{
 		{Name: evil, UnfinishedJobs: 12, EndedJobs: 34, Quota: &apiv1.Quota{Jobs: &jobs}}, {Name: "plain"},
@@ -257,42 +256,42 @@ func (n *node) ListNamespaces(context.Context, *connect.Request[apiv1.ListNamesp
 	}})
 }
 
-func (n *node) SetNamespace(_ context.Context, r *connect.Request[apiv1.SetNamespaceRequest]) (*connect.Response[apiv1.SetNamespaceResponse], error) {
-	q := r.Msg.GetQuota()
-	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.Msg.GetName(), q.GetJobs(),
+func (n *node) SetNamespace(_ context.Context, r *apiv1.SetNamespaceRequest) (*apiv1.SetNamespaceResponse, error) {
+	q := r.GetQuota()
+	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.GetName(), q.GetJobs(),
 		q.GetBytes(), q.GetRate().GetN(), q.GetRate().GetPeriodMs(), q.GetSlots()))
 	return answer(&apiv1.SetNamespaceResponse{})
 }
 
-func (n *node) ListAudit(context.Context, *connect.Request[apiv1.ListAuditRequest]) (*connect.Response[apiv1.ListAuditResponse], error) {
+func (n *node) ListAudit(context.Context, *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {
 	return answer(&apiv1.ListAuditResponse{Deeds: []*apiv1.Deed{{Who: evil, From: evil, Call: evil, What: evil}}, NextPageToken: "7.0"})
 }
 
-func (n *node) CreateToken(_ context.Context, r *connect.Request[apiv1.CreateTokenRequest]) (*connect.Response[apiv1.CreateTokenResponse], error) {
-	n.done = append(n.done, fmt.Sprintf("%s %s %v %v %x", r.Msg.GetName(), r.Msg.GetRole(), r.Msg.GetNamespaces(), r.Msg.GetQueues(), r.Msg.GetSha256()))
+func (n *node) CreateToken(_ context.Context, r *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
+	n.done = append(n.done, fmt.Sprintf("%s %s %v %v %x", r.GetName(), r.GetRole(), r.GetNamespaces(), r.GetQueues(), r.GetSha256()))
 	return answer(&apiv1.CreateTokenResponse{})
 }
 
-func (n *node) SubmitJobs(_ context.Context, r *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
-	n.done = append(n.done, string(r.Msg.GetJobs()[0].GetInput().GetInline()))
+func (n *node) SubmitJobs(_ context.Context, r *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
+	n.done = append(n.done, string(r.GetJobs()[0].GetInput().GetInline()))
 	return answer(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{{Id: id}}})
 }
 
-func (n *node) PauseQueue(_ context.Context, r *connect.Request[apiv1.PauseQueueRequest]) (*connect.Response[apiv1.PauseQueueResponse], error) {
+func (n *node) PauseQueue(_ context.Context, r *apiv1.PauseQueueRequest) (*apiv1.PauseQueueResponse, error) {
 	n.paused.Store(true)
-	n.done = append(n.done, "pause "+r.Msg.GetName().GetNamespace()+"/"+r.Msg.GetName().GetQueue())
+	n.done = append(n.done, "pause "+r.GetName().GetNamespace()+"/"+r.GetName().GetQueue())
 	return answer(&apiv1.PauseQueueResponse{})
 }
 
-func (n *node) PurgeJob(context.Context, *connect.Request[apiv1.PurgeJobRequest]) (*connect.Response[apiv1.PurgeJobResponse], error) {
+func (n *node) PurgeJob(context.Context, *apiv1.PurgeJobRequest) (*apiv1.PurgeJobResponse, error) {
 	return answer(&apiv1.PurgeJobResponse{})
 }
 
-func (n *node) StartRedrive(_ context.Context, r *connect.Request[apiv1.StartRedriveRequest]) (*connect.Response[apiv1.StartRedriveResponse], error) {
-	if r.Msg.GetFilter().GetFingerprint() == "" {
+func (n *node) StartRedrive(_ context.Context, r *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
+	if r.GetFilter().GetFingerprint() == "" {
 		n.done = append(n.done, "everything")
 	}
-	n.done = append(n.done, "redrive "+r.Msg.GetFilter().GetFingerprint())
+	n.done = append(n.done, "redrive "+r.GetFilter().GetFingerprint())
 	return answer(&apiv1.StartRedriveResponse{})
 }
 
@@ -771,7 +770,7 @@ func TestLive_SendsWhatHasChanged(t *testing.T) {
 }
 
 func TestJob_ShowsTheBeginningOfALargeInput(t *testing.T) {
-	d := &dashboard{api: &node{}, streams: streams(&node{})}
+	d := &dashboard{api: &node{}, client: localClient(&node{})}
 	if v, err := d.read(t.Context(), &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Input{Input: true}},
 		maxValueBytes); err != nil || !v.Cut || len(v.Text) != maxValueBytes || !strings.HasPrefix(v.Text, evil) {
 		t.Errorf("%d bytes, cut %t, %v", len(v.Text), v.Cut, err)
@@ -896,7 +895,7 @@ func TestLinks_SayWhatCanBeAnswered(t *testing.T) {
 // busy has a large map that runs.
 type busy struct{ node }
 
-func (b *busy) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*connect.Response[apiv1.GetJobResponse], error) {
+func (b *busy) GetJob(context.Context, *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
 	j := b.one()
 	j.FinishedMs, j.Steps[1].Total, j.Steps[1].State = 0, 2*largeMap, "STARTED"
 	return answer(&apiv1.GetJobResponse{Job: j})

@@ -5,14 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func (n *node) ReadStream(
-	context.Context, *connect.Request[apiv1.ReadStreamRequest],
-) (*connect.Response[apiv1.ReadStreamResponse], error) {
+func (n *node) ReadStream(context.Context, *apiv1.ReadStreamRequest) (*apiv1.ReadStreamResponse, error) {
 	return answer(&apiv1.ReadStreamResponse{Events: []*apiv1.StreamEvent{
 		{Name: "text", Values: []byte(`["<scr","ipt>"]`)},
 		{Name: "numbers", Values: []byte(`[1,2]`)},

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -21,7 +19,7 @@ type functionNode struct {
 
 const journalLength = 251
 
-func (functionNode) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*connect.Response[apiv1.GetJobResponse], error) {
+func (functionNode) GetJob(context.Context, *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
 	return answer(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{
 		Id: id, Workflow: "agent", State: "RUNNING", CreatedMs: 1,
 		Unique: &apiv1.UniqueStatus{Unique: &apiv1.Unique{Key: evil}, WaitsFor: "holder", Ahead: 2},
@@ -29,10 +27,10 @@ func (functionNode) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest
 	}})
 }
 
-func (n functionNode) ListJournal(_ context.Context, r *connect.Request[apiv1.ListJournalRequest]) (*connect.Response[apiv1.ListJournalResponse], error) {
+func (n functionNode) ListJournal(_ context.Context, r *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
 	res := &apiv1.ListJournalResponse{Count: journalLength, Awaited: []uint64{journalLength}, WaitingFor: "waiting for signal " + evil}
-	after, size := r.Msg.GetAfter(), min(n.maxPage, uint64(r.Msg.GetPageSize()))
-	if r.Msg.GetTail() {
+	after, size := r.GetAfter(), min(n.maxPage, uint64(r.GetPageSize()))
+	if r.GetTail() {
 		after = journalLength - size
 	}
 	for number := after + 1; number <= min(journalLength, after+size); number++ {

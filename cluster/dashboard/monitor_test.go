@@ -14,19 +14,17 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func (n *node) CountJobs(
-	_ context.Context, r *connect.Request[apiv1.CountJobsRequest],
-) (*connect.Response[apiv1.CountJobsResponse], error) {
+func (n *node) CountJobs(_ context.Context, r *apiv1.CountJobsRequest) (*apiv1.CountJobsResponse, error) {
 	counts := &apiv1.JobCounts{Name: evil, Jobs: 1234, States: map[string]uint64{"PENDING": 1200, "THROTTLED": 34}}
-	if r.Msg.GetNamespace() == "failing" {
+	if r.GetNamespace() == "failing" {
 		counts.States["FAILURE"] = 17
 	}
-	partial := r.Msg.GetNamespace() == "huge"
+	partial := r.GetNamespace() == "huge"
 	return answer(&apiv1.CountJobsResponse{Total: counts, Groups: []*apiv1.JobCounts{counts}, Partial: partial})
 }
 
-func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {
-	if r.Msg.GetNamespace() == "forbidden" {
+func (n *node) ListRetries(_ context.Context, r *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
+	if r.GetNamespace() == "forbidden" {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("outside the token's scope"))
 	}
 	return answer(&apiv1.ListRetriesResponse{Groups: []*apiv1.RetryGroup{{
@@ -35,7 +33,7 @@ func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetri
 	}}})
 }
 
-func (n *node) GetHistory(context.Context, *connect.Request[apiv1.GetHistoryRequest]) (*connect.Response[apiv1.GetHistoryResponse], error) {
+func (n *node) GetHistory(context.Context, *apiv1.GetHistoryRequest) (*apiv1.GetHistoryResponse, error) {
 	spike, version := &apiv1.HistoryPoint{Failed: 9}, &apiv1.HistoryMark{AtMs: 60_000, Kind: "VERSION", Name: evil}
 	return answer(&apiv1.GetHistoryResponse{
 		StartMs: 60_000, StepMs: 30_000, Points: []*apiv1.HistoryPoint{{Failed: 1}, spike}, Marks: []*apiv1.HistoryMark{version},

@@ -5,12 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func (n *node) ListProblems(context.Context, *connect.Request[apiv1.ListProblemsRequest]) (*connect.Response[apiv1.ListProblemsResponse], error) {
+func (n *node) ListProblems(context.Context, *apiv1.ListProblemsRequest) (*apiv1.ListProblemsResponse, error) {
 	return answer(&apiv1.ListProblemsResponse{
 		Problems: []*apiv1.Problem{
 			{Code: "SLOW_ATTEMPT", Title: "slow", Evidence: evil, Advice: evil, Command: evil, Task: "t", Job: id, Step: "s", Shard: new(uint64(0))},

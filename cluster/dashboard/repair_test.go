@@ -18,9 +18,9 @@ import (
 type repairNode struct{ *node }
 
 func (n *repairNode) PreviewRerun(
-	_ context.Context, r *connect.Request[apiv1.PreviewRerunRequest],
-) (*connect.Response[apiv1.PreviewRerunResponse], error) {
-	if r.Msg.GetRetryInput() != nil && len(r.Msg.GetRetryNoEffect()) == 0 {
+	_ context.Context, r *apiv1.PreviewRerunRequest,
+) (*apiv1.PreviewRerunResponse, error) {
+	if r.GetRetryInput() != nil && len(r.GetRetryNoEffect()) == 0 {
 		refusal := errors.New("ship may have had an effect. If not, run `fanfold job retry`")
 		return nil, connect.NewError(connect.CodeFailedPrecondition, refusal)
 	}
@@ -31,10 +31,10 @@ func (n *repairNode) PreviewRerun(
 }
 
 func (n *repairNode) RetryJobWithInput(
-	_ context.Context, r *connect.Request[apiv1.RetryJobWithInputRequest],
-) (*connect.Response[apiv1.RetryJobResponse], error) {
-	n.done = append(n.done, r.Msg.GetStep(), string(r.Msg.GetInput().GetInline()))
-	n.done = append(n.done, r.Msg.GetNoEffect()...)
+	_ context.Context, r *apiv1.RetryJobWithInputRequest,
+) (*apiv1.RetryJobResponse, error) {
+	n.done = append(n.done, r.GetStep(), string(r.GetInput().GetInline()))
+	n.done = append(n.done, r.GetNoEffect()...)
 	return answer(&apiv1.RetryJobResponse{})
 }
 

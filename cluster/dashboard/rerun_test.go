@@ -23,17 +23,17 @@ type rerunNode struct {
 	refusal error
 }
 
-func (n *rerunNode) PreviewRerun(_ context.Context, r *connect.Request[apiv1.PreviewRerunRequest]) (*connect.Response[apiv1.PreviewRerunResponse], error) {
+func (n *rerunNode) PreviewRerun(_ context.Context, r *apiv1.PreviewRerunRequest) (*apiv1.PreviewRerunResponse, error) {
 	if n.refusal != nil {
 		return nil, n.refusal
 	}
-	if from := r.Msg.GetRetryFrom(); from != "" && r.Msg.GetFork() == nil {
+	if from := r.GetRetryFrom(); from != "" && r.GetFork() == nil {
 		return answer(&apiv1.PreviewRerunResponse{
 			Warnings: []string{"repeats " + evil}, Signals: []string{"approved " + evil}, UnsafeRewind: from == "charge",
 		})
 	}
 	steps := []*apiv1.RerunStep{{Name: "pay", Action: "KEEP", Reason: "it succeeded"}}
-	switch fork := r.Msg.GetFork(); {
+	switch fork := r.GetFork(); {
 	case fork == nil:
 		steps = append(steps, &apiv1.RerunStep{Name: "ship", Action: "RESUME", Reason: evil, Steps: []*apiv1.RerunStep{
 			{Name: "pack", Action: "RESUME", Reason: "it did not finish", Items: 4, ItemsKept: 3},
@@ -46,8 +46,8 @@ func (n *rerunNode) PreviewRerun(_ context.Context, r *connect.Request[apiv1.Pre
 	return answer(&apiv1.PreviewRerunResponse{Steps: steps})
 }
 
-func (n *rerunNode) ForkJob(_ context.Context, r *connect.Request[apiv1.ForkJobRequest]) (*connect.Response[apiv1.ForkJobResponse], error) {
-	n.done = append(n.done, "fork "+r.Msg.GetId()+" "+r.Msg.GetFrom()+" "+string(r.Msg.GetInput().GetInline()))
+func (n *rerunNode) ForkJob(_ context.Context, r *apiv1.ForkJobRequest) (*apiv1.ForkJobResponse, error) {
+	n.done = append(n.done, "fork "+r.GetId()+" "+r.GetFrom()+" "+string(r.GetInput().GetInline()))
 	return answer(&apiv1.ForkJobResponse{Id: "NEW"})
 }
 
@@ -125,18 +125,14 @@ func TestRetry_OffersOnlyASafeRewind(t *testing.T) {
 // heldNode has a held function, whose rewind to entry 42 is unsafe.
 type heldNode struct{ functionNode }
 
-func (n heldNode) ListJournal(
-	ctx context.Context, r *connect.Request[apiv1.ListJournalRequest],
-) (*connect.Response[apiv1.ListJournalResponse], error) {
+func (n heldNode) ListJournal(ctx context.Context, r *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
 	res, err := n.functionNode.ListJournal(ctx, r)
-	res.Msg.Held = "held"
+	res.Held = "held"
 	return res, err
 }
 
-func (heldNode) PreviewRerun(
-	_ context.Context, r *connect.Request[apiv1.PreviewRerunRequest],
-) (*connect.Response[apiv1.PreviewRerunResponse], error) {
-	unsafe := r.Msg.GetRetryFrom() == "agent:42"
+func (heldNode) PreviewRerun(_ context.Context, r *apiv1.PreviewRerunRequest) (*apiv1.PreviewRerunResponse, error) {
+	unsafe := r.GetRetryFrom() == "agent:42"
 	return answer(&apiv1.PreviewRerunResponse{Warnings: []string{"repeats charge"}, UnsafeRewind: unsafe})
 }
 

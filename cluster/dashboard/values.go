@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -22,9 +20,9 @@ import (
 // maxValueBytes is how much of a value a page shows.
 const maxValueBytes = 64 << 10
 
-// streams returns a function that gives an in-process client of the node's own API, for streaming
-// calls. The client is created on first use.
-func streams(api apiv1connect.FanfoldHandler) func() apiv1connect.FanfoldClient {
+// localClient returns a function that gives an in-process client of the node's own API, for streams
+// and response headers, which a direct call cannot give. The client is created on first use.
+func localClient(api apiv1connect.FanfoldHandler) func() apiv1connect.FanfoldClient {
 	return sync.OnceValue(func() apiv1connect.FanfoldClient {
 		_, handler := apiv1connect.NewFanfoldHandler(api)
 		return apiv1connect.NewFanfoldClient(&http.Client{Transport: localTransport{handler}}, "http://inside")
@@ -75,7 +73,7 @@ type value struct {
 // read reads up to limit bytes of a job's document.
 func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit int) (value, error) {
 	q.Consistency = stale
-	stream, err := d.streams().ReadValue(context.WithValue(ctx, limitKey{}, limit), connect.NewRequest(q))
+	stream, err := d.client().ReadValue(context.WithValue(ctx, limitKey{}, limit), q)
 	if err != nil {
 		return value{}, err
 	}

@@ -102,14 +102,14 @@ func workOn(ctx context.Context, client *sdk.Client, slots int, tasks ...sdk.Reg
 func (p *peer) succeeded(ctx context.Context) (int, error) {
 	var done int
 	err := p.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		status, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+		status, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 		if err != nil {
 			return err
 		}
-		if status.Msg.GetLeaderId() == "" {
+		if status.GetLeaderId() == "" {
 			return connect.NewError(connect.CodeUnavailable, errors.New("no leader yet"))
 		}
-		done = int(status.Msg.GetCounters().GetJobsSucceeded())
+		done = int(status.GetCounters().GetJobsSucceeded())
 		return nil
 	})
 	return done, err

@@ -22,7 +22,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
@@ -229,10 +228,10 @@ func (s *site) problems() []*apiv1.Problem {
 	s.Helper()
 	synctest.Wait()
 	api := apiv1connect.NewFanfoldClient(s.web, "http://"+siteAddress)
-	res, err := api.ListProblems(s.Context(), connect.NewRequest(new(apiv1.ListProblemsRequest)))
+	res, err := api.ListProblems(s.Context(), new(apiv1.ListProblemsRequest))
 	s.must(err)
 	var listed, exported []string
-	for _, p := range res.Msg.Problems {
+	for _, p := range res.Problems {
 		if p.EndedMs == 0 {
 			listed = append(listed, fmt.Sprint(p.Code, p.Severe))
 		}
@@ -246,7 +245,7 @@ func (s *site) problems() []*apiv1.Problem {
 	if !slices.Equal(listed, exported) {
 		s.Fatalf("the list has %q, and the metric %q", listed, exported)
 	}
-	return res.Msg.Problems
+	return res.Problems
 }
 
 // listed returns the current problem with a code.

@@ -7,9 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
-
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -22,28 +20,26 @@ type versionedLeader struct {
 }
 
 func (l *versionedLeader) ClusterStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{
+	context.Context, *apiv1.ClusterStatusRequest,
+) (*apiv1.ClusterStatusResponse, error) {
+	return &apiv1.ClusterStatusResponse{
 		NodeId: "n1", LeaderId: "n1", AppliedIndex: 9, ClusterVersion: l.version, NewestVersion: l.version,
 		Nodes: []*apiv1.Node{
 			{Id: "n1", Leader: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.version},
 			{Id: "n2", Voter: true, Reachable: true, AppliedIndex: 9, NewestVersion: l.followerVersion},
 		},
-	}), nil
+	}, nil
 }
 
 func (l *versionedLeader) FinishUpgrade(
-	context.Context, *connect.Request[apiv1.FinishUpgradeRequest],
-) (*connect.Response[apiv1.FinishUpgradeResponse], error) {
-	return connect.NewResponse(&apiv1.FinishUpgradeResponse{Version: l.version}), nil
+	context.Context, *apiv1.FinishUpgradeRequest,
+) (*apiv1.FinishUpgradeResponse, error) {
+	return &apiv1.FinishUpgradeResponse{Version: l.version}, nil
 }
 
-func (l *versionedLeader) RetryJob(
-	context.Context, *connect.Request[apiv1.RetryJobRequest],
-) (*connect.Response[apiv1.RetryJobResponse], error) {
+func (l *versionedLeader) RetryJob(context.Context, *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
 	l.retried.Store(true)
-	return connect.NewResponse(&apiv1.RetryJobResponse{State: "RUNNING", FromEntry: 1}), nil
+	return &apiv1.RetryJobResponse{State: "RUNNING", FromEntry: 1}, nil
 }
 
 func TestUpgrade_CommandsNoticeAnOlderLeader(t *testing.T) {

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -30,7 +28,7 @@ func TestPreview_HasBoundedWorkFor200000Jobs(t *testing.T) {
 		s.must(err)
 		campaigns := slices.Repeat([]*apiv1.Job{{Graph: []byte(campaignGraph), Input: &apiv1.Value{Inline: items}}}, 20)
 		for range parents / len(campaigns) {
-			_, err := api.SubmitJobs(s.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: campaigns}))
+			_, err := api.SubmitJobs(s.Context(), &apiv1.SubmitJobsRequest{Jobs: campaigns})
 			s.must(err)
 			time.Sleep(time.Second)
 		}
@@ -43,14 +41,14 @@ func TestPreview_HasBoundedWorkFor200000Jobs(t *testing.T) {
 		} {
 			var pages, relativesRead uint32
 			counting := func(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
-				page, err := api.PreviewBulk(s.Context(), connect.NewRequest(q))
+				page, err := api.PreviewBulk(s.Context(), q)
 				s.must(err)
 				pages++
-				relativesRead = binary.BigEndian.Uint32(page.Msg.Effects.Counted)
-				if counts := page.Msg.Workflows; len(counts) > 0 && counts[0].Jobs > 20_000 {
+				relativesRead = binary.BigEndian.Uint32(page.Effects.Counted)
+				if counts := page.Workflows; len(counts) > 0 && counts[0].Jobs > 20_000 {
 					s.Errorf("one page has %v", counts)
 				}
-				return page.Msg, nil
+				return page, nil
 			}
 			cancel := &apiv1.BulkOperation{Action: "CANCEL", Filter: &apiv1.ListJobsRequest{Workflow: workflow}}
 			p, err := glance.PreviewOperation(counting, "", cancel)

@@ -11,14 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -84,8 +83,8 @@ func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 		at = apiclient.NewOperator([]string{node.API}, holder)
 	}
 	for {
-		answer, err := at.At(node.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-		if err == nil && answer.Msg.GetLeaderId() == node.ID {
+		answer, err := at.At(node.API).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
+		if err == nil && answer.GetLeaderId() == node.ID {
 			return
 		}
 		select {

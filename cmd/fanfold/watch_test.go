@@ -11,9 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"connectrpc.com/connect"
-
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -24,11 +22,11 @@ type queueServer struct {
 	end   func()
 }
 
-func (l *queueServer) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
+func (l *queueServer) ListQueues(context.Context, *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
 	if l.calls.Add(1) == 4 {
 		l.end()
 	}
-	return connect.NewResponse(&apiv1.ListQueuesResponse{}), nil
+	return &apiv1.ListQueuesResponse{}, nil
 }
 
 func TestWatch_KeepsOneConnection(t *testing.T) {

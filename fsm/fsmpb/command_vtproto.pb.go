@@ -949,22 +949,9 @@ func (m *WriteJournal) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Compensate) > 0 {
-		var pksize2 int
-		for _, num := range m.Compensate {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Compensate {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Compensate)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1031,22 +1018,9 @@ func (m *WriteJournal) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x5a
 	}
 	if len(m.Await) > 0 {
-		var pksize4 int
-		for _, num := range m.Await {
-			pksize4 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize4
-		j3 := i
-		for _, num := range m.Await {
-			for num >= 1<<7 {
-				dAtA[j3] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j3++
-			}
-			dAtA[j3] = uint8(num)
-			j3++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize4))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Await)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x52
 	}
@@ -1073,22 +1047,9 @@ func (m *WriteJournal) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		}
 	}
 	if len(m.Cancel) > 0 {
-		var pksize6 int
-		for _, num := range m.Cancel {
-			pksize6 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize6
-		j5 := i
-		for _, num := range m.Cancel {
-			for num >= 1<<7 {
-				dAtA[j5] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j5++
-			}
-			dAtA[j5] = uint8(num)
-			j5++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize6))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Cancel)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x3a
 	}
@@ -1266,22 +1227,9 @@ func (m *JournalRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3a
 	}
 	if len(m.Handles) > 0 {
-		var pksize2 int
-		for _, num := range m.Handles {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Handles {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Handles)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x32
 	}

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -73,9 +71,9 @@ func (w *world) wantWaitOfAnHour(id, activity string) {
 	var job *apiv1.JobStatus
 	w.eventually("the job is in "+activity, func() bool {
 		w.must(w.api.Call(w.limited(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: w.namespace}))
+			res, err := api.GetJob(ctx, &apiv1.GetJobRequest{Id: id, Namespace: w.namespace})
 			if err == nil {
-				job = res.Msg.GetJob()
+				job = res.GetJob()
 			}
 			return err
 		}))

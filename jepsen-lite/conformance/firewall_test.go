@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -28,7 +26,7 @@ func hiddenLeader(w *world) {
 		api, err := w.api.At(n.API)
 		w.must(err)
 		w.eventually("node "+n.ID+" answers", func() bool {
-			_, err := api.ListWorkers(w.limited(), connect.NewRequest(&apiv1.ListWorkersRequest{}))
+			_, err := api.ListWorkers(w.limited(), &apiv1.ListWorkersRequest{})
 			return err == nil
 		})
 	}

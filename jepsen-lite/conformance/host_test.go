@@ -9,8 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -52,7 +50,7 @@ func rejection(w *world) {
 	w.must(w.api.Call(w.limited(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		sum := sha256.Sum256([]byte(secret))
 		token := &apiv1.CreateTokenRequest{Name: "late", Role: "work", Sha256: sum[:]}
-		_, err := api.CreateToken(ctx, connect.NewRequest(token))
+		_, err := api.CreateToken(ctx, token)
 		return err
 	}))
 	w.wantWorking()

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -79,9 +77,9 @@ func (c *nodes) leader() (index int) {
 		must(c.t, child.Crashes(c.processes))
 		index = -1
 		_ = client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error { // an error leaves index at -1
-			res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-			if err == nil && res.Msg.ClusterVersion == res.Msg.NewestVersion {
-				index = slices.IndexFunc(c.layout, func(n child.Node) bool { return n.ID == res.Msg.LeaderId })
+			res, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
+			if err == nil && res.ClusterVersion == res.NewestVersion {
+				index = slices.IndexFunc(c.layout, func(n child.Node) bool { return n.ID == res.LeaderId })
 			}
 			return err
 		})

@@ -81,7 +81,7 @@ func (r *removal) begin() {
 func (r *removal) intercept(at *front, out http.ResponseWriter, q *http.Request) bool {
 	path := q.URL.Path
 	if path == apiv1connect.FanfoldClusterStatusProcedure && r.removed.Load() == at {
-		connect.NewUnaryHandler(path, removedStatus).ServeHTTP(out, q)
+		connect.NewUnaryHandlerSimple(path, removedStatus).ServeHTTP(out, q)
 		return true
 	}
 	if path == apiv1connect.FanfoldClusterStatusProcedure || path == "/livez" { // no node forwards these
@@ -96,10 +96,8 @@ func (r *removal) intercept(at *front, out http.ResponseWriter, q *http.Request)
 }
 
 // removedStatus names no leader, so an SDK must try its other address by itself.
-func removedStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: "n2"}), nil
+func removedStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	return &apiv1.ClusterStatusResponse{NodeId: "n2"}, nil
 }
 
 func (r *removal) wantNoticed() {

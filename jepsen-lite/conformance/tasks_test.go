@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -166,8 +164,8 @@ func (w *world) hasLogLine(job, text string) bool {
 
 func (w *world) hasProgress(job, note string) (found bool) {
 	w.must(w.api.Call(w.limited(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListTasks(ctx, connect.NewRequest(&apiv1.ListTasksRequest{Id: job, Namespace: w.namespace}))
-		found = err == nil && slices.ContainsFunc(res.Msg.Tasks, func(task *apiv1.TaskStatus) bool {
+		res, err := api.ListTasks(ctx, &apiv1.ListTasksRequest{Id: job, Namespace: w.namespace})
+		found = err == nil && slices.ContainsFunc(res.Tasks, func(task *apiv1.TaskStatus) bool {
 			p := task.GetProgress()
 			return p.GetDone() == 1 && p.GetTotal() == 2 && p.GetNote() == note
 		})

@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -137,9 +135,9 @@ func (w *world) wantWorking() {
 // sessions returns the open sessions of the scenario's workers.
 func (w *world) sessions() (found []*apiv1.Worker) {
 	w.must(w.api.Call(w.limited(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{Namespace: w.namespace}))
+		res, err := api.ListWorkers(ctx, &apiv1.ListWorkersRequest{Namespace: w.namespace})
 		if err == nil {
-			found = res.Msg.Workers
+			found = res.Workers
 		}
 		return err
 	}))

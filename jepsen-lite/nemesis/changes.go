@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -85,12 +83,12 @@ func readFleet(ctx context.Context, s *site.Site) (fleet, error) {
 	if err != nil {
 		return fleet{}, err
 	}
-	list, err := api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{}))
+	list, err := api.ListWorkers(ctx, &apiv1.ListWorkersRequest{})
 	if err != nil {
 		return fleet{}, err
 	}
 	status, err := s.Status(ctx, leader)
-	return fleet{status.GetCounters(), list.Msg.Workers}, err
+	return fleet{status.GetCounters(), list.Workers}, err
 }
 
 func deploy(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
@@ -200,7 +198,7 @@ func callAsNewClient(ctx context.Context, s *site.Site) error {
 	ctx, cancel := context.WithTimeout(ctx, hiddenFor)
 	defer cancel()
 	return client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{}))
+		_, err := api.ListWorkers(ctx, &apiv1.ListWorkersRequest{})
 		return err
 	})
 }

@@ -92,7 +92,7 @@ func handOver(ctx context.Context, s *site.Site, to *site.Node) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	if _, err = api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{To: to.ID})); err != nil {
+	if _, err = api.TransferLeadership(ctx, &apiv1.TransferLeadershipRequest{To: to.ID}); err != nil {
 		var answered *connect.Error
 		if errors.As(err, &answered) {
 			return ", which did not become the leader", nil

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -195,15 +193,15 @@ func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
 				return false, err
 			}
 			if index == 0 {
-				answer, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+				answer, err := api.HashState(ctx, &apiv1.HashStateRequest{})
 				if err != nil {
 					break // it lost leadership
 				}
-				index = answer.Msg.GetIndex()
+				index = answer.GetIndex()
 			}
-			answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: 10_000}))
-			if err == nil && answer.Msg.GetHash() != "" {
-				hashes = append(hashes, answer.Msg.GetHash())
+			answer, err := api.NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: 10_000})
+			if err == nil && answer.GetHash() != "" {
+				hashes = append(hashes, answer.GetHash())
 			}
 		}
 		switch {

@@ -104,7 +104,7 @@ func transfer(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(con
 	if err != nil {
 		return "", nil, err
 	}
-	_, err = api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{}))
+	_, err = api.TransferLeadership(ctx, &apiv1.TransferLeadershipRequest{})
 	var answered *connect.Error
 	if err != nil && !errors.As(err, &answered) {
 		return "", nil, err

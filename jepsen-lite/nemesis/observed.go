@@ -118,7 +118,7 @@ func removeNode(ctx context.Context, s *site.Site, r *rand.Rand) (string, healFu
 func remove(ctx context.Context, s *site.Site, n *site.Node) error {
 	n.Process.Expect(true)
 	err := askLeader(ctx, s, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.RemoveNode(ctx, connect.NewRequest(&apiv1.RemoveNodeRequest{Id: n.ID}))
+		_, err := api.RemoveNode(ctx, &apiv1.RemoveNodeRequest{Id: n.ID})
 		if connect.CodeOf(err) == connect.CodeNotFound { // an earlier try has succeeded
 			return nil
 		}
@@ -145,7 +145,7 @@ func addAgain(ctx context.Context, s *site.Site, n *site.Node) error {
 	}
 	err := askLeader(ctx, s, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		request := &apiv1.AddNodeRequest{Id: n.ID, RaftAddress: n.Raft, ApiAddress: n.API}
-		_, err := api.AddNode(ctx, connect.NewRequest(request))
+		_, err := api.AddNode(ctx, request)
 		return err
 	})
 	if err != nil {

@@ -94,12 +94,12 @@ func finishUpgrade(ctx context.Context, s *site.Site) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	answer, err := api.FinishUpgrade(ctx, connect.NewRequest(&apiv1.FinishUpgradeRequest{}))
+	answer, err := api.FinishUpgrade(ctx, &apiv1.FinishUpgradeRequest{})
 	if refused := new(connect.Error); errors.As(err, &refused) {
 		return "", &Broken{"cannot finish the upgrade: " + refused.Message()}
 	}
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("the cluster is at version %d", answer.Msg.GetVersion()), nil
+	return fmt.Sprintf("the cluster is at version %d", answer.GetVersion()), nil
 }

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/aim"
@@ -219,9 +217,9 @@ func (r *run) probe(ctx context.Context) {
 // hasRunningJobs also reports true if it cannot tell.
 func (r *run) hasRunningJobs(ctx context.Context) (running bool) {
 	err := r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListNamespaces(ctx, connect.NewRequest(new(apiv1.ListNamespacesRequest)))
+		res, err := api.ListNamespaces(ctx, new(apiv1.ListNamespacesRequest))
 		if err == nil {
-			running = slices.ContainsFunc(res.Msg.GetNamespaces(), func(n *apiv1.Namespace) bool { return n.GetUnfinishedJobs() > 0 })
+			running = slices.ContainsFunc(res.GetNamespaces(), func(n *apiv1.Namespace) bool { return n.GetUnfinishedJobs() > 0 })
 		}
 		return err
 	})

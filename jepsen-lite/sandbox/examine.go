@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -139,9 +138,9 @@ func whyUnfinished(v *fsm.View, id fsm.JobID) string {
 // hashes returns the state hash of each node at one log index.
 func (r *run) hashes(ctx context.Context) (index uint64, hashes []string, err error) {
 	err = r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+		res, err := api.HashState(ctx, &apiv1.HashStateRequest{})
 		if err == nil {
-			index = res.Msg.GetIndex()
+			index = res.GetIndex()
 		}
 		return err
 	})
@@ -154,9 +153,9 @@ func (r *run) hashes(ctx context.Context) (index uint64, hashes []string, err er
 			return 0, nil, err
 		}
 		for { // a node that was just restarted may not be listening yet
-			res, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: 20_000}))
-			if err == nil && res.Msg.GetHash() != "" {
-				hashes = append(hashes, res.Msg.GetHash())
+			res, err := api.NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: 20_000})
+			if err == nil && res.GetHash() != "" {
+				hashes = append(hashes, res.GetHash())
 				break
 			}
 			if !wait.Sleep(ctx, 100*time.Millisecond) {

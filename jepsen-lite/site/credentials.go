@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/authority"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
@@ -126,7 +124,7 @@ func (x *secrets) requireTokens(ctx context.Context, by *sdk.Client) error {
 	}
 	for _, t := range []token{x.admin, x.work} {
 		err := by.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.CreateToken(ctx, connect.NewRequest(&apiv1.CreateTokenRequest{Name: string(t.role), Role: string(t.role), Sha256: t.sum}))
+			_, err := api.CreateToken(ctx, &apiv1.CreateTokenRequest{Name: string(t.role), Role: string(t.role), Sha256: t.sum})
 			return err
 		})
 		if err != nil {

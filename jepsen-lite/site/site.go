@@ -15,8 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/observer"
@@ -310,11 +308,11 @@ func (s *Site) Status(ctx context.Context, n *Node) (*apiv1.ClusterStatusRespons
 	if err != nil {
 		return nil, err
 	}
-	answer, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	answer, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	return answer.Msg, nil
+	return answer, nil
 }
 
 // API returns a client for one node that bypasses network faults.
@@ -369,7 +367,7 @@ func (s *Site) reclaimLeadership(ctx context.Context) {
 			continue
 		}
 		if api, err := s.direct.At(st.GetLeaderAddress()); err == nil {
-			_, _ = api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{To: n.ID}))
+			_, _ = api.TransferLeadership(ctx, &apiv1.TransferLeadershipRequest{To: n.ID})
 		}
 		return
 	}

@@ -358,9 +358,9 @@ func (t *trial) hashes(ctx context.Context) error {
 func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 	var index uint64
 	err = t.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		answer, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+		answer, err := api.HashState(ctx, &apiv1.HashStateRequest{})
 		if err == nil {
-			index = answer.Msg.GetIndex()
+			index = answer.GetIndex()
 		}
 		return err
 	})
@@ -397,9 +397,9 @@ func (t *trial) hash(ctx context.Context, n *site.Node, index uint64) (string, e
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: 20_000}))
+		answer, err := api.NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: 20_000})
 		if err == nil {
-			return answer.Msg.GetHash(), nil
+			return answer.GetHash(), nil
 		}
 		if connect.CodeOf(err) != connect.CodeUnavailable || t.gone(n) {
 			return "", err

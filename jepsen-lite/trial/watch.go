@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -121,9 +119,9 @@ func (w *watcher) probe(ctx context.Context) {
 		defer cancel()
 		var index uint64
 		err := w.t.client.Call(call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			answer, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+			answer, err := api.HashState(ctx, &apiv1.HashStateRequest{})
 			if err == nil {
-				index = answer.Msg.GetIndex()
+				index = answer.GetIndex()
 			}
 			return err
 		})
@@ -143,13 +141,13 @@ func (w *watcher) hashOf(ctx context.Context, n *site.Node, index uint64) {
 	if err != nil {
 		return
 	}
-	answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: int64(probeTimeout / time.Millisecond)}))
-	if err != nil || answer.Msg.GetHash() == "" {
+	answer, err := api.NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: int64(probeTimeout / time.Millisecond)})
+	if err != nil || answer.GetHash() == "" {
 		return // it has not reached the index, or skipped it
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.probes = append(w.probes, evidence.Probe{Node: n.ID, Index: index, Hash: answer.Msg.GetHash()})
+	w.probes = append(w.probes, evidence.Probe{Node: n.ID, Index: index, Hash: answer.GetHash()})
 }
 
 // revive records and restarts the processes that exited unexpectedly.

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
@@ -108,11 +106,11 @@ func statusAt(ctx context.Context, l *Load, address string) *apiv1.ClusterStatus
 	if err != nil {
 		return nil
 	}
-	answer, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	answer, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil
 	}
-	return answer.Msg
+	return answer
 }
 
 // stay leaves a node in the cluster for d. If handOn is set and the node becomes the leader, it
@@ -122,7 +120,7 @@ func stay(ctx context.Context, l *Load, p *site.Spare, d time.Duration, handOn b
 		if st := statusAt(ctx, l, p.API); handOn && st != nil && st.GetLeaderId() == p.ID {
 			if api, err := l.Site.API(&site.Node{API: p.API}); err == nil {
 				call, cancel := context.WithTimeout(ctx, opTimeout)
-				_, _ = api.TransferLeadership(call, connect.NewRequest(&apiv1.TransferLeadershipRequest{To: l.Site.Nodes[0].ID}))
+				_, _ = api.TransferLeadership(call, &apiv1.TransferLeadershipRequest{To: l.Site.Nodes[0].ID})
 				cancel()
 			}
 		}
@@ -143,7 +141,7 @@ func leave(ctx context.Context, l *Load, p *site.Spare, dead bool) error {
 			call, cancel := context.WithTimeout(ctx, changeTimeout)
 			defer cancel()
 			return "", l.Client.Call(call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-				_, err := api.RemoveNode(ctx, connect.NewRequest(&apiv1.RemoveNodeRequest{Id: p.ID}))
+				_, err := api.RemoveNode(ctx, &apiv1.RemoveNodeRequest{Id: p.ID})
 				return err
 			})
 		})

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
@@ -79,7 +77,7 @@ func badChunk(name, code string, spoil func(*apiv1.PutChunkRequest, mark)) mista
 		return c.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			q := &apiv1.PutChunkRequest{Blob: m.bytes(), Data: []byte(m.text())}
 			spoil(q, m)
-			_, err := api.PutChunk(ctx, connect.NewRequest(q))
+			_, err := api.PutChunk(ctx, q)
 			return err
 		})
 	}}
@@ -174,14 +172,14 @@ func submitWrong(ctx context.Context, c *sdk.Client, m mark, spoil func(*apiv1.J
 	}
 	spoil(job)
 	return c.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		answer, err := api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
+		answer, err := api.SubmitJobs(ctx, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 		if err != nil {
 			return err
 		}
-		if n := len(answer.Msg.GetResults()); n != 1 {
+		if n := len(answer.GetResults()); n != 1 {
 			return fmt.Errorf("one submitted job got %d results", n)
 		}
-		if info := answer.Msg.GetResults()[0].GetError(); info != nil {
+		if info := answer.GetResults()[0].GetError(); info != nil {
 			return &sdk.APIError{Code: info.GetCode(), Message: info.GetMessage(), Leader: info.GetLeader()}
 		}
 		return nil

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
@@ -282,39 +280,39 @@ func callAt(ctx context.Context, c *sdk.Client, address string, op *history.Op) 
 		if err != nil {
 			return err
 		}
-		res, err := api.SetQueue(ctx, connect.NewRequest(&apiv1.SetQueueRequest{Name: queueOf(op.Key), Settings: &apiv1.QueueSettings{AgeingMs: &ms}}))
+		res, err := api.SetQueue(ctx, &apiv1.SetQueueRequest{Name: queueOf(op.Key), Settings: &apiv1.QueueSettings{AgeingMs: &ms}})
 		if err == nil {
-			op.Index, op.Answer = res.Msg.GetIndex(), op.Value
+			op.Index, op.Answer = res.GetIndex(), op.Value
 		}
 		return err
 	case op.Kind == opCancel:
-		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: op.Key, Reason: op.Value}))
+		res, err := api.CancelJob(ctx, &apiv1.CancelJobRequest{Id: op.Key, Reason: op.Value})
 		if err == nil {
-			op.Index, op.Answer = res.Msg.GetIndex(), res.Msg.GetState()
+			op.Index, op.Answer = res.GetIndex(), res.GetState()
 		}
 		op.Answer = cmp.Or(op.Answer, codeOf(err))
 		return err
 	}
-	res, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: op.Key}))
+	res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: op.Key})
 	if err == nil {
-		op.Index, op.Answer = res.Msg.GetIndex(), res.Msg.GetState()
+		op.Index, op.Answer = res.GetIndex(), res.GetState()
 	}
 	op.Answer = cmp.Or(op.Answer, codeOf(err))
 	return err
 }
 
 func createAt(ctx context.Context, api apiv1connect.FanfoldClient, op *history.Op) error {
-	res, err := api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{
+	res, err := api.SubmitJobs(ctx, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{
 		Id: op.Key, Graph: parkedGraph, Input: &apiv1.Value{Inline: []byte("null")}, RetainMs: retainMS,
-	}}}))
+	}}})
 	if err != nil {
 		return err
 	}
-	made := res.Msg.GetResults()[0]
+	made := res.GetResults()[0]
 	if refused := made.GetError(); refused != nil {
 		return &sdk.APIError{Code: refused.GetCode(), Message: refused.GetMessage()}
 	}
-	op.Index, op.Answer = res.Msg.GetIndex(), created
+	op.Index, op.Answer = res.GetIndex(), created
 	if made.GetExisting() {
 		op.Answer = existing
 	}
@@ -330,17 +328,17 @@ func readAt(ctx context.Context, api apiv1connect.FanfoldClient, op *history.Op)
 		consistency = apiv1.Consistency_CONSISTENCY_STALE
 	}
 	if isQueue(op.Key) {
-		res, err := api.GetQueue(ctx, connect.NewRequest(&apiv1.GetQueueRequest{Name: queueOf(op.Key), Consistency: consistency}))
+		res, err := api.GetQueue(ctx, &apiv1.GetQueueRequest{Name: queueOf(op.Key), Consistency: consistency})
 		if err == nil {
-			op.Index, op.Answer = res.Msg.GetIndex(), strconv.FormatInt(res.Msg.GetQueue().GetSettings().GetAgeingMs(), 10)
+			op.Index, op.Answer = res.GetIndex(), strconv.FormatInt(res.GetQueue().GetSettings().GetAgeingMs(), 10)
 		}
 		return err
 	}
-	res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: op.Key, Consistency: consistency}))
+	res, err := api.GetJob(ctx, &apiv1.GetJobRequest{Id: op.Key, Consistency: consistency})
 	if err == nil {
-		op.Index, op.Answer = res.Msg.GetIndex(), res.Msg.GetJob().GetState()
+		op.Index, op.Answer = res.GetIndex(), res.GetJob().GetState()
 		if op.Answer == canceled {
-			op.Answer += ":" + res.Msg.GetJob().GetCancelReason()
+			op.Answer += ":" + res.GetJob().GetCancelReason()
 		}
 	}
 	return err

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
@@ -148,16 +146,16 @@ func (d *reader) follow(ctx context.Context) {
 			if err != nil {
 				return err
 			}
-			res, err := api.ListLogs(call, connect.NewRequest(&apiv1.ListLogsRequest{Id: d.job, After: d.next, PageSize: size, WaitMs: 300}))
+			res, err := api.ListLogs(call, &apiv1.ListLogsRequest{Id: d.job, After: d.next, PageSize: size, WaitMs: 300})
 			if err != nil {
 				return err
 			}
-			p := page{After: d.next, Next: res.Msg.GetNext(), More: res.Msg.GetMore(), Ended: res.Msg.GetEnded()}
-			for _, e := range res.Msg.GetEntries() {
+			p := page{After: d.next, Next: res.GetNext(), More: res.GetMore(), Ended: res.GetEnded()}
+			for _, e := range res.GetEntries() {
 				p.Lines = append(p.Lines, e.GetLine().GetText())
 			}
 			text, err := json.Marshal(p)
-			op.Index, op.Answer = res.Msg.GetIndex(), string(text)
+			op.Index, op.Answer = res.GetIndex(), string(text)
 			d.next, d.over = p.Next, p.Ended && !p.More
 			return err
 		})
@@ -183,7 +181,7 @@ func (d *reader) stream(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stream, err := api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: d.job, IntervalMs: 50}))
+	stream, err := api.WatchJob(ctx, &apiv1.WatchJobRequest{Id: d.job, IntervalMs: 50})
 	if err != nil {
 		return err
 	}

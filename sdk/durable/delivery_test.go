@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -35,7 +33,7 @@ func (w *world) wantBalance(name string, want int) {
 func (w *world) resend(id, from string) {
 	w.Helper()
 	w.must(w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, From: from, Resend: true}))
+		_, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, From: from, Resend: true})
 		return err
 	}))
 }

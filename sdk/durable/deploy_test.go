@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -156,7 +154,7 @@ func TestHold_WithinAStepWaitsForANewWorker(t *testing.T) {
 		w.wantHeld(job.ID(), "retry-now")
 		w.wantEffects("true")
 		w.must(w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.RetryNow(ctx, connect.NewRequest(&apiv1.RetryNowRequest{Id: job.ID()}))
+			_, err := api.RetryNow(ctx, &apiv1.RetryNowRequest{Id: job.ID()})
 			return err
 		}))
 		time.Sleep(time.Minute)

@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -132,9 +130,9 @@ func wantFailure[Out any](w *world, job *sdk.Job[Out], parts ...string) *sdk.Job
 
 func (w *world) list(q *apiv1.ListJournalRequest) (page *apiv1.ListJournalResponse, err error) {
 	err = w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListJournal(ctx, connect.NewRequest(q))
+		res, err := api.ListJournal(ctx, q)
 		if err == nil {
-			page = res.Msg
+			page = res
 		}
 		return err
 	})

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -21,12 +20,12 @@ import (
 )
 
 // ask calls a method of the API.
-func ask[Q, R any](w *world, method func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Q]) (*connect.Response[R], error), q *Q) (r *R) {
+func ask[Q, R any](w *world, method func(apiv1connect.FanfoldClient, context.Context, *Q) (*R, error), q *Q) (r *R) {
 	w.Helper()
 	w.must(w.Client().Call(w.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := method(api, ctx, connect.NewRequest(q))
+		res, err := method(api, ctx, q)
 		if err == nil {
-			r = res.Msg
+			r = res
 		}
 		return err
 	}))

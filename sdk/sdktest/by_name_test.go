@@ -11,8 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -21,11 +19,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-func rpc[Q, R any](c *sdk.Client, method func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Q]) (*connect.Response[R], error), q *Q) (r *R, err error) {
+func rpc[Q, R any](c *sdk.Client, method func(apiv1connect.FanfoldClient, context.Context, *Q) (*R, error), q *Q) (r *R, err error) {
 	err = c.Call(context.Background(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := method(api, ctx, connect.NewRequest(q))
+		res, err := method(api, ctx, q)
 		if err == nil {
-			r = res.Msg
+			r = res
 		}
 		return err
 	})

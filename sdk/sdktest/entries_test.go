@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
@@ -36,9 +34,9 @@ func lastIndex(t *testing.T, c *sdktest.Cluster) uint64 { return status(t, c).La
 func status(t *testing.T, c *sdktest.Cluster) (s *apiv1.ClusterStatusResponse) {
 	t.Helper()
 	err := c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+		res, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 		if err == nil {
-			s = res.Msg
+			s = res
 		}
 		return err
 	})

@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -56,15 +54,15 @@ func TestFunctions_SleepThroughARestartOfEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour)
-		var workers *connect.Response[apiv1.ListWorkersResponse]
+		var workers *apiv1.ListWorkersResponse
 		err = c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
-			workers, err = api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{}))
+			workers, err = api.ListWorkers(ctx, &apiv1.ListWorkersRequest{})
 			return err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if used := workers.Msg.Workers[0].Used[0].Slots; used != 0 || inMemory.Load() != 0 || before.Load() != int64(len(jobs)) {
+		if used := workers.Workers[0].Used[0].Slots; used != 0 || inMemory.Load() != 0 || before.Load() != int64(len(jobs)) {
 			t.Errorf("%d functions sleep, with %d slots and %d goroutines", before.Load(), used, inMemory.Load())
 		}
 		if err := worker.Stop(); err != nil {

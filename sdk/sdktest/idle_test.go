@@ -9,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/durable"
@@ -84,13 +82,13 @@ func TestCluster_AfterAQuietDayTheFirstTokenEndsStreams(t *testing.T) {
 		api := must(c.Client().At("node1:7400"))(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+6*time.Second)
 		defer cancel()
-		stream := must(api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: job.ID()})))(t)
+		stream := must(api.WatchJob(ctx, &apiv1.WatchJobRequest{Id: job.ID()}))(t)
 		defer stream.Close()
 		time.Sleep(24*time.Hour + time.Second)
 		created := time.Now()
 		hash := sha256.Sum256([]byte("secret"))
 		token := &apiv1.CreateTokenRequest{Name: "first", Role: "admin", Sha256: hash[:]}
-		must(api.CreateToken(ctx, connect.NewRequest(token)))(t)
+		must(api.CreateToken(ctx, token))(t)
 		for stream.Receive() {
 		}
 		if took := time.Since(created); took != 4*time.Second {

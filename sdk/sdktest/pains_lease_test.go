@@ -9,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -209,9 +207,9 @@ func startedHasALease(t *testing.T) {
 func listTasks(t *testing.T, c *sdktest.Cluster, job string) (tasks []*apiv1.TaskStatus) {
 	t.Helper()
 	err := c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListTasks(ctx, connect.NewRequest(&apiv1.ListTasksRequest{Id: job, PageSize: 1000}))
+		res, err := api.ListTasks(ctx, &apiv1.ListTasksRequest{Id: job, PageSize: 1000})
 		if err == nil {
-			tasks = res.Msg.Tasks
+			tasks = res.Tasks
 		}
 		return err
 	})
@@ -224,10 +222,10 @@ func listTasks(t *testing.T, c *sdktest.Cluster, job string) (tasks []*apiv1.Tas
 func listSessions(t *testing.T, c *sdktest.Cluster) (sessions []uint64) {
 	t.Helper()
 	err := c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{}))
+		res, err := api.ListWorkers(ctx, &apiv1.ListWorkersRequest{})
 		if err == nil {
 			sessions = nil
-			for _, w := range res.Msg.Workers {
+			for _, w := range res.Workers {
 				sessions = append(sessions, w.Session)
 			}
 		}

@@ -149,7 +149,7 @@ func startHandWorker(t *testing.T, c *sdktest.Cluster, slots uint32, tasks ...st
 	t.Helper()
 	var api apiv1connect.FanfoldClient = must(c.NewClient("hand").At(c.Leader() + ":7400"))(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	stream := api.Work(ctx)
+	stream := must(api.Work(ctx))(t)
 	w := &handWorker{t: t, stream: stream, assigned: make(chan *apiv1.Assignment, 1000), acks: make(chan *apiv1.Ack, 1000)}
 	hello := &apiv1.Hello{
 		Namespace: "default", Worker: "hand", TtlMs: (10 * time.Minute).Milliseconds(), Nonce: []byte("0123456789abcdef"),

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -74,7 +72,7 @@ func (h *harness) skipBackoffs(ctx context.Context) {
 			status, _ := h.client.Status(ctx, job.GetId())
 			if slices.ContainsFunc(status.GetSteps(), backsOff) && h.aiming.Load() == 0 {
 				_ = h.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error { // the job may have moved on
-					_, err := api.RetryNow(ctx, connect.NewRequest(&apiv1.RetryNowRequest{Id: job.GetId()}))
+					_, err := api.RetryNow(ctx, &apiv1.RetryNowRequest{Id: job.GetId()})
 					return err
 				})
 			}

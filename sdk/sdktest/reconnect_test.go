@@ -8,8 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -137,9 +135,9 @@ func TestClient_LeavesANodeThatNoLongerLeads(t *testing.T) {
 		must(square.Submit(t.Context(), c.Client(), 2))(t)
 		time.Sleep(100 * time.Millisecond)
 		err := c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
-			if err == nil && res.Msg.NodeId != leader {
-				t.Errorf("the client calls %s, and the leader is %s", res.Msg.NodeId, leader)
+			res, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
+			if err == nil && res.NodeId != leader {
+				t.Errorf("the client calls %s, and the leader is %s", res.NodeId, leader)
 			}
 			return err
 		})

@@ -28,10 +28,14 @@ var sources = []struct{ dir, files string }{
 	{"sdk/api", "v1"},
 }
 
-// plugins and parameter must match buf.gen.yaml.
-var plugins = []string{"protoc-gen-go", "protoc-gen-connect-go", "protoc-gen-go-codecs"}
+const module = "module=github.com/fanfold/fanfold"
 
-const parameter = "module=github.com/fanfold/fanfold"
+// plugins must match buf.gen.yaml.
+var plugins = []struct{ name, parameter string }{
+	{name: "protoc-gen-go", parameter: module},
+	{name: "protoc-gen-connect-go", parameter: module + ",simple"},
+	{name: "protoc-gen-go-codecs", parameter: module},
+}
 
 func main() {
 	if len(os.Args) != 3 {
@@ -51,8 +55,8 @@ func run(root, bin string) error {
 			return err
 		}
 		for _, plugin := range plugins {
-			if err := generate(root, filepath.Join(bin, plugin), files); err != nil {
-				return fmt.Errorf("%s of %s/%s: %w", plugin, s.dir, s.files, err)
+			if err := generate(root, filepath.Join(bin, plugin.name), plugin.parameter, files); err != nil {
+				return fmt.Errorf("%s of %s/%s: %w", plugin.name, s.dir, s.files, err)
 			}
 		}
 	}
@@ -76,7 +80,7 @@ func compile(dir, folder string) (linker.Files, error) {
 	return compiler.Compile(context.Background(), names...)
 }
 
-func generate(root, plugin string, files linker.Files) error {
+func generate(root, plugin, parameter string, files linker.Files) error {
 	request := &pluginpb.CodeGeneratorRequest{Parameter: proto.String(parameter)}
 	sent := map[string]bool{}
 	for _, file := range files {

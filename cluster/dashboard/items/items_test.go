@@ -10,8 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -32,15 +30,15 @@ func page[T any](all []T, token string) ([]T, string) {
 	return all[from:to], strconv.Itoa(to)
 }
 
-func (n *node) ListTasks(_ context.Context, q *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error) {
-	n.asked = q.Msg.GetPageToken()
+func (n *node) ListTasks(_ context.Context, q *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+	n.asked = q.GetPageToken()
 	all, next := page(n.tasks, n.asked)
-	return connect.NewResponse(&apiv1.ListTasksResponse{Tasks: all, NextPageToken: next}), nil
+	return &apiv1.ListTasksResponse{Tasks: all, NextPageToken: next}, nil
 }
 
-func (n *node) ListAttempts(_ context.Context, q *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error) {
-	all, next := page(n.attempts, q.Msg.GetPageToken())
-	return connect.NewResponse(&apiv1.ListAttemptsResponse{Attempts: all, NextPageToken: next}), nil
+func (n *node) ListAttempts(_ context.Context, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
+	all, next := page(n.attempts, q.GetPageToken())
+	return &apiv1.ListAttemptsResponse{Attempts: all, NextPageToken: next}, nil
 }
 
 // states are those of each item, as the page's script has them after some changes.
@@ -193,14 +191,14 @@ type fast struct {
 	pages int
 }
 
-func (f *fast) ListTasks(context.Context, *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error) {
+func (f *fast) ListTasks(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
 	time.Sleep(10 * time.Millisecond)
 	var all []*apiv1.TaskStatus
 	for i := range pageSize {
 		all = append(all, &apiv1.TaskStatus{Shard: uint64(f.pages*pageSize + i), State: "STARTED"})
 	}
 	f.pages++
-	return connect.NewResponse(&apiv1.ListTasksResponse{Tasks: all, NextPageToken: "more"}), nil
+	return &apiv1.ListTasksResponse{Tasks: all, NextPageToken: "more"}, nil
 }
 
 func TestPicture_DoesNotRunAfterAFastMap(t *testing.T) {

@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -40,8 +38,8 @@ const catchUpTime = 50 * time.Millisecond
 
 // API is the part of a node's API that this package calls.
 type API interface {
-	ListTasks(context.Context, *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error)
-	ListAttempts(context.Context, *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error)
+	ListTasks(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error)
+	ListAttempts(context.Context, *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error)
 }
 
 // Run is a range of adjacent items in the same state. It ends where the next run starts.
@@ -81,14 +79,14 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 	counted := step.GetStarted() + step.GetRetrying() + step.GetDead() + step.GetDiscarded()
 	began := time.Now()
 	for read := 0; ; {
-		res, err := api.ListTasks(ctx, connect.NewRequest(q))
+		res, err := api.ListTasks(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		if read == 0 && len(res.Msg.GetTasks()) > 0 {
-			p.first = res.Msg.GetTasks()[0].GetShard()
+		if read == 0 && len(res.GetTasks()) > 0 {
+			p.first = res.GetTasks()[0].GetShard()
 		}
-		for _, t := range res.Msg.GetTasks() {
+		for _, t := range res.GetTasks() {
 			if t.GetShard() < next || t.GetShard() >= p.Total {
 				continue // the map has grown since its counts were read
 			}
@@ -99,8 +97,8 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 				groups.add(t)
 			}
 		}
-		read += len(res.Msg.GetTasks())
-		q.PageToken = res.Msg.GetNextPageToken()
+		read += len(res.GetTasks())
+		q.PageToken = res.GetNextPageToken()
 		if q.PageToken == "" {
 			break
 		}

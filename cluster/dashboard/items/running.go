@@ -5,8 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -19,22 +17,22 @@ func LongestRunning(ctx context.Context, api API, job, namespace string, step *a
 	var tasks []*apiv1.TaskStatus
 	q := &apiv1.ListTasksRequest{Id: job, Namespace: namespace, Step: step.GetName(), State: "STARTED", PageSize: pageSize, Consistency: stale}
 	for page := 0; page < maxRunningPages && step.GetStarted() > 0 && (page == 0 || q.PageToken != ""); page++ {
-		res, err := api.ListTasks(ctx, connect.NewRequest(q))
+		res, err := api.ListTasks(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		tasks, q.PageToken = append(tasks, res.Msg.GetTasks()...), res.Msg.GetNextPageToken()
+		tasks, q.PageToken = append(tasks, res.GetTasks()...), res.GetNextPageToken()
 	}
 	// A task has no start time, but its fencing token is the log position of its lease.
 	slices.SortStableFunc(tasks, func(a, b *apiv1.TaskStatus) int { return cmp.Compare(a.GetFence().GetIndex(), b.GetFence().GetIndex()) })
 	for _, t := range tasks[:min(len(tasks), maxSlowest)] {
-		res, err := api.ListAttempts(ctx, connect.NewRequest(&apiv1.ListAttemptsRequest{
+		res, err := api.ListAttempts(ctx, &apiv1.ListAttemptsRequest{
 			Id: job, Namespace: namespace, Step: step.GetName(), Shard: new(t.GetShard()), Consistency: stale,
-		}))
+		})
 		if err != nil {
 			return nil, err
 		}
-		for _, a := range res.Msg.GetAttempts() { // the item may have just finished
+		for _, a := range res.GetAttempts() { // the item may have just finished
 			if a.GetState() == "STARTED" && a.GetBeganMs() != 0 {
 				all = append(all, a)
 			}

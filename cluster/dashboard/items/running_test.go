@@ -5,19 +5,17 @@ import (
 	"slices"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // busyNode is a node whose tasks all run. Each began at the log index of its lease.
 type busyNode struct{ node }
 
-func (n *busyNode) ListAttempts(_ context.Context, q *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error) {
-	shard := q.Msg.GetShard()
-	return connect.NewResponse(&apiv1.ListAttemptsResponse{Attempts: []*apiv1.Attempt{
+func (n *busyNode) ListAttempts(_ context.Context, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
+	shard := q.GetShard()
+	return &apiv1.ListAttemptsResponse{Attempts: []*apiv1.Attempt{
 		{Shard: shard, State: "ERROR", BeganMs: 1, EndedMs: 2}, {Shard: shard, State: "STARTED", BeganMs: int64(n.tasks[shard].GetFence().GetIndex())},
-	}}), nil
+	}}, nil
 }
 
 func TestSlowest_IncludesItemsThatStillRun(t *testing.T) {

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -79,16 +77,16 @@ func (c *Clock) Look(ctx context.Context, api API, job, namespace, step string, 
 			c.current, c.ended = sums{}, ended
 		}
 		q.PageToken = c.token
-		res, err := api.ListAttempts(ctx, connect.NewRequest(q))
+		res, err := api.ListAttempts(ctx, q)
 		if err != nil {
 			return Times{}, err
 		}
-		for _, a := range res.Msg.GetAttempts() {
+		for _, a := range res.GetAttempts() {
 			if a.GetState() == "SUCCESS" {
 				c.current.add(a)
 			}
 		}
-		c.token = res.Msg.GetNextPageToken()
+		c.token = res.GetNextPageToken()
 		if c.token == "" {
 			whole := c.current
 			c.whole, c.final = &whole, c.ended

@@ -119,7 +119,7 @@ func TestBulk_AppliesOnceToEachJobAcrossAFailover(t *testing.T) {
 		if runs[40].Load() != 1 {
 			t.Error("a job that was submitted later, with an older ID, was retried")
 		}
-		events := must(s.api.ListAudit(t.Context(), connect.NewRequest(&apiv1.ListAuditRequest{Namespace: "default"}))).Msg
+		events := must(s.api.ListAudit(t.Context(), &apiv1.ListAuditRequest{Namespace: "default"}))
 		if all := events.GetDeeds(); len(all) != 1 || !strings.Contains(all[0].GetWhat(), `RETRY_NOW filter=(error "down")`) {
 			t.Errorf("audit events: %v", all)
 		}
@@ -134,13 +134,13 @@ func TestBulk_StopsAndKeepsToItsPreview(t *testing.T) {
 		cancel := op("CANCEL", nil)
 		id := s.start(&apiv1.StartBulkRequest{Operation: cancel, Jobs: 1, PeriodMs: 1000})
 		time.Sleep(2500 * time.Millisecond)
-		must(s.api.StopRedrive(t.Context(), connect.NewRequest(&apiv1.StopRedriveRequest{Id: id})))
-		preview := must(s.api.PreviewBulk(t.Context(), connect.NewRequest(&apiv1.PreviewBulkRequest{Operation: cancel})))
+		must(s.api.StopRedrive(t.Context(), &apiv1.StopRedriveRequest{Id: id}))
+		preview := must(s.api.PreviewBulk(t.Context(), &apiv1.PreviewBulkRequest{Operation: cancel}))
 		time.Sleep(10 * time.Second)
 		s.wantJobs("CANCELED", 3)
 
 		must(unserved.Submit(t.Context(), s.Client(), 10))
-		cancel.Cutoff = preview.Msg.GetCutoff()
+		cancel.Cutoff = preview.GetCutoff()
 		s.apply(cancel, 7, 0)
 		s.start(&apiv1.StartBulkRequest{Namespace: "other", Operation: op("DELETE", nil)})
 		s.apply(op("RETRY", nil), 0, 0)
@@ -271,7 +271,7 @@ func TestErrorGroups_NameMessagesThatSelectTheirJobs(t *testing.T) {
 			must(post.Submit(t.Context(), s.Client(), n))
 		}
 		time.Sleep(time.Second)
-		groups := must(s.api.ListDeadGroups(t.Context(), connect.NewRequest(&apiv1.ListDeadGroupsRequest{}))).Msg.GetGroups()
+		groups := must(s.api.ListDeadGroups(t.Context(), &apiv1.ListDeadGroupsRequest{})).GetGroups()
 		got := map[string]uint64{}
 		for _, m := range groups[0].GetMessages() {
 			got[m.GetText()] = m.GetCount()
@@ -303,7 +303,7 @@ func TestBulk_RejectsAFilterThatMaySelectTooMuch(t *testing.T) {
 			op("DELETE", &filter{Error: "*\t*"}),
 			op("DELETE", &filter{Workflow: strings.Repeat("w", 20_000)}),
 		} {
-			_, err := s.api.StartBulk(t.Context(), connect.NewRequest(&apiv1.StartBulkRequest{Operation: operation}))
+			_, err := s.api.StartBulk(t.Context(), &apiv1.StartBulkRequest{Operation: operation})
 			if connect.CodeOf(err) != connect.CodeInvalidArgument {
 				t.Errorf("%.200v: %v", operation, err)
 			}

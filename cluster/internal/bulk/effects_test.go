@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/cluster/glance"
@@ -93,14 +92,14 @@ func (s *site) submit(n int, graph, key string) {
 		job.Options = &apiv1.JobOptions{Unique: &apiv1.Unique{Key: key, OnConflict: "wait", SharedScope: "top"}}
 	}
 	request := &apiv1.SubmitJobsRequest{Jobs: slices.Repeat([]*apiv1.Job{job}, n)}
-	if err := must(s.api.SubmitJobs(s.t.Context(), connect.NewRequest(request))).Msg.Results[0].Error; err != nil {
+	if err := must(s.api.SubmitJobs(s.t.Context(), request)).Results[0].Error; err != nil {
 		s.t.Fatal(err)
 	}
 	time.Sleep(10 * time.Millisecond)
 }
 
 func (s *site) previewCall(q *apiv1.PreviewBulkRequest) (*apiv1.PreviewBulkResponse, error) {
-	return must(s.api.PreviewBulk(s.t.Context(), connect.NewRequest(q))).Msg, nil
+	return must(s.api.PreviewBulk(s.t.Context(), q)), nil
 }
 
 // counts has numbers of jobs by workflow, or by kind of effect and workflow.
@@ -140,7 +139,7 @@ func (s *site) slowly(op *apiv1.BulkOperation) *apiv1.BulkStatus {
 func (s *site) jobs(f *filter) map[string]*apiv1.JobStatus {
 	all := map[string]*apiv1.JobStatus{}
 	q := &filter{Workflow: f.GetWorkflow(), Task: f.GetTask(), Waiting: f.GetWaiting(), PageSize: 1000}
-	for _, j := range must(s.api.ListJobs(s.t.Context(), connect.NewRequest(q))).Msg.GetJobs() {
+	for _, j := range must(s.api.ListJobs(s.t.Context(), q)).GetJobs() {
 		all[j.Id] = j
 	}
 	return all

@@ -30,7 +30,7 @@ func (s *site) order(noteBytes int, email string) string {
 
 func (s *site) dryRun(f *filter) *apiv1.PreviewBulkResponse {
 	q := &apiv1.PreviewBulkRequest{Operation: op("CANCEL", f)}
-	return must(s.api.PreviewBulk(s.t.Context(), connect.NewRequest(q))).Msg
+	return must(s.api.PreviewBulk(s.t.Context(), q))
 }
 
 func TestWhereInput_SelectsOneCustomerAndCountsTheRest(t *testing.T) {
@@ -54,7 +54,7 @@ func TestWhereInput_SelectsOneCustomerAndCountsTheRest(t *testing.T) {
 		// A page reads beyond its last job, and must not count those inputs twice.
 		var unsearched uint64
 		for q := (&filter{WhereInput: annsEmail, PageSize: 1}); ; {
-			page := must(s.api.ListJobs(t.Context(), connect.NewRequest(q))).Msg
+			page := must(s.api.ListJobs(t.Context(), q))
 			unsearched += page.GetUnsearched()
 			if q.PageToken = page.GetNextPageToken(); q.PageToken == "" {
 				break
@@ -77,7 +77,7 @@ func TestWhereInput_SelectsOneCustomerAndCountsTheRest(t *testing.T) {
 			t.Errorf("the canceled jobs (-want +got):\n%s", diff)
 		}
 		for _, f := range []*filter{{Words: []string{"ann"}}, {WhereInput: map[string]string{"email": ""}}} {
-			_, err := s.api.StartBulk(t.Context(), connect.NewRequest(&apiv1.StartBulkRequest{Operation: op("CANCEL", f)}))
+			_, err := s.api.StartBulk(t.Context(), &apiv1.StartBulkRequest{Operation: op("CANCEL", f)})
 			if connect.CodeOf(err) != connect.CodeInvalidArgument {
 				t.Errorf("%v: %v", f, err)
 			}

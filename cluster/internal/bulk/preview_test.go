@@ -3,8 +3,6 @@ package bulk_test
 import (
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -23,7 +21,7 @@ func TestPreview_PredictsWhichPurgesAreRejected(t *testing.T) {
 		var rejected uint64
 		for id := range s.list(&filter{Workflow: "leaf"}) {
 			p := must(glance.PreviewJobs(s.previewCall, "", "DELETE", id))
-			_, err := s.api.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id}))
+			_, err := s.api.PurgeJob(t.Context(), &apiv1.PurgeJobRequest{Id: id})
 			if (p.Jobs == 1) != (err == nil) {
 				t.Errorf("the purge returns %v after the preview %+v", err, p)
 			}

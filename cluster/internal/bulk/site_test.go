@@ -6,8 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -50,17 +48,17 @@ func must[T any](v T, err error) T {
 }
 
 func (s *site) start(q *apiv1.StartBulkRequest) string {
-	return must(s.api.StartBulk(s.t.Context(), connect.NewRequest(q))).Msg.GetId()
+	return must(s.api.StartBulk(s.t.Context(), q)).GetId()
 }
 
 func (s *site) await(id string) *apiv1.BulkStatus {
 	s.t.Helper()
 	for range 100 {
 		time.Sleep(200 * time.Millisecond)
-		res := must(s.api.ListBulks(s.t.Context(), connect.NewRequest(&apiv1.ListBulksRequest{
+		res := must(s.api.ListBulks(s.t.Context(), &apiv1.ListBulksRequest{
 			Consistency: apiv1.Consistency_CONSISTENCY_STALE,
-		})))
-		for _, status := range res.Msg.GetBulks() {
+		}))
+		for _, status := range res.GetBulks() {
 			if status.GetId() == id && status.GetState() != "RUNNING" {
 				return status
 			}
@@ -73,7 +71,7 @@ func (s *site) await(id string) *apiv1.BulkStatus {
 // apply runs an operation. Its dry run must announce what it then does.
 func (s *site) apply(op *apiv1.BulkOperation, done, rejected uint64) {
 	s.t.Helper()
-	preview := must(s.api.PreviewBulk(s.t.Context(), connect.NewRequest(&apiv1.PreviewBulkRequest{Operation: op}))).Msg
+	preview := must(s.api.PreviewBulk(s.t.Context(), &apiv1.PreviewBulkRequest{Operation: op}))
 	var announced uint64
 	for _, w := range preview.GetWorkflows() {
 		announced += w.GetJobs()
@@ -90,7 +88,7 @@ func op(action string, f *filter) *apiv1.BulkOperation {
 
 func (s *site) list(f *filter) map[string]bool {
 	ids := map[string]bool{}
-	for _, j := range must(s.api.ListJobs(s.t.Context(), connect.NewRequest(f))).Msg.GetJobs() {
+	for _, j := range must(s.api.ListJobs(s.t.Context(), f)).GetJobs() {
 		ids[j.GetId()] = true
 	}
 	return ids

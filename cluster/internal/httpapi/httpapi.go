@@ -12,8 +12,6 @@ import (
 	"io"
 	"net/http"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -32,6 +30,8 @@ var OpenAPI []byte
 // Backend is the main API of this node.
 type Backend interface {
 	apiv1connect.FanfoldHandler
+	// Upload stores a chunk of a value, and counts it against a namespace.
+	Upload(ctx context.Context, namespace string, chunk *apiv1.PutChunkRequest) error
 	CopyValue(context.Context, *apiv1.ReadValueRequest, io.Writer) error
 	// LoadValue returns a value, whose memory is reserved until the request ends.
 	LoadValue(context.Context, *apiv1.ReadValueRequest) ([]byte, error)
@@ -110,10 +110,8 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 		return nil, invalid("namespace must be a name of 1 to 255 letters, digits and ._/-")
 	}
 	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
-		req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
-		req.Header().Set(wire.NamespaceHeader, namespace)
-		_, err := h.api.PutChunk(ctx, req)
-		return err
+		req := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result}
+		return h.api.Upload(ctx, namespace, req)
 	})
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/dag"
@@ -98,11 +97,11 @@ func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv
 	if u := q.Unique; u != nil {
 		job.Options.Unique = &apiv1.Unique{Key: u.Key, OnConflict: u.OnConflict, SharedScope: u.SharedScope}
 	}
-	res, err := h.api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
+	res, err := h.api.SubmitJobs(ctx, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 	if err != nil {
 		return nil, submitError(job, infoOf(err))
 	}
-	r := res.Msg.Results[0]
+	r := res.Results[0]
 	if r.Error != nil {
 		return nil, submitError(job, r.Error)
 	}
@@ -141,16 +140,16 @@ func (h *handler) result(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := &apiv1.GetJobRequest{Id: r.PathValue("id"), Namespace: query.Get("namespace"), WaitMs: int64(min(wait, resultWaitMaxMS)), WithResult: true}
-	res, err := h.api.GetJob(r.Context(), connect.NewRequest(q))
+	res, err := h.api.GetJob(r.Context(), q)
 	if err != nil {
 		WriteError(w, infoOf(err))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	switch end := res.Msg.Result; {
+	switch end := res.Result; {
 	case end == nil:
-		write(w, http.StatusAccepted, jobState{res.Msg.Job.GetState()})
+		write(w, http.StatusAccepted, jobState{res.Job.GetState()})
 	case end.State != "SUCCESS":
 		write(w, http.StatusUnprocessableEntity, failureOf(end))
 	case !end.Large:

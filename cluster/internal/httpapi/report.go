@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -153,11 +151,11 @@ func (r *reporter) send(ctx context.Context, outcomes []outcome, reject func(l l
 		if len(work.Reports) == 0 || (size <= smallBody && i < len(outcomes)-1) {
 			continue
 		}
-		res, err := r.h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: r.q.Session, Namespace: r.q.Namespace, Work: work}))
+		res, err := r.h.api.SendWork(ctx, &apiv1.SendWorkRequest{Session: r.q.Session, Namespace: r.q.Namespace, Work: work})
 		if err != nil {
 			return err
 		}
-		for _, ack := range res.Msg.Acks {
+		for _, ack := range res.Acks {
 			switch l, known := sent.find(ack.Fence); {
 			case ack.Accepted:
 			case statuses[ack.Code] == http.StatusTooManyRequests || statuses[ack.Code] >= http.StatusInternalServerError:

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -55,14 +53,14 @@ func (h *handler) sendRequest(ctx context.Context, q *callRequest) (*apiv1.Await
 		wait.WaitMs = min(int64(*q.WaitMS), resultWaitMaxMS)
 	}
 	if q.Start == nil {
-		res, err := h.api.SendSignal(ctx, connect.NewRequest(&apiv1.SendSignalRequest{
+		res, err := h.api.SendSignal(ctx, &apiv1.SendSignalRequest{
 			Name: q.Name, Namespace: q.Namespace, Value: q.Input, Key: q.Key, By: q.By, Request: true,
 			Id: q.Job, JobKey: q.JobKey, Workflow: q.Workflow, Unique: q.Unique, Subject: q.Subject,
-		}))
+		})
 		if err != nil {
 			return nil, err
 		}
-		wait.Request = res.Msg.GetRequest()
+		wait.Request = res.GetRequest()
 		return wait, nil
 	}
 	if q.Job+q.JobKey+q.Workflow+q.Unique+q.Subject+q.Start.Namespace != "" {
@@ -90,16 +88,16 @@ func (h *handler) reply(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) writeReply(w http.ResponseWriter, r *http.Request, q *apiv1.AwaitReplyRequest) {
 	w.Header().Set("Cache-Control", "no-store")
-	res, err := h.api.AwaitReply(r.Context(), connect.NewRequest(q))
+	res, err := h.api.AwaitReply(r.Context(), q)
 	if err != nil && r.Method == http.MethodPost {
 		// The request was accepted. An error would invite the client to send it again.
-		res, err = connect.NewResponse(&apiv1.AwaitReplyResponse{State: "PENDING"}), nil
+		res, err = &apiv1.AwaitReplyResponse{State: "PENDING"}, nil
 	}
 	if err != nil {
 		WriteError(w, infoOf(err))
 		return
 	}
-	switch m := res.Msg; m.GetState() {
+	switch m := res; m.GetState() {
 	case "PENDING":
 		write(w, http.StatusAccepted, pendingRequest{m.GetState(), q.GetRequest()})
 	case "REPLIED":

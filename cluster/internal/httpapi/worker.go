@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -110,20 +108,20 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 		hello.Queues = append(hello.Queues, &apiv1.QueueSlots{Queue: name, Slots: q.Queues[name]})
 	}
 	// A cancellation does not end the wait, or a worker that ignores it would poll in a tight loop.
-	res, err := h.api.PollWork(ctx, connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello, Revoked: held, WaitMs: q.WaitMS, Supervised: true}))
+	res, err := h.api.PollWork(ctx, &apiv1.PollWorkRequest{Hello: hello, Revoked: held, WaitMs: q.WaitMS, Supervised: true})
 	if err != nil {
 		return nil, err
 	}
-	welcome := res.Msg.Welcome
+	welcome := res.Welcome
 	out := &pollResponse{Session: welcome.Session, HeartbeatMS: welcome.HeartbeatMs, Tasks: []task{}, Cancel: []lease{}}
 	for _, f := range welcome.Drop {
 		out.Cancel = running.take(out.Cancel, f)
 	}
-	for _, r := range res.Msg.Revokes {
+	for _, r := range res.Revokes {
 		out.Cancel = running.take(out.Cancel, r.Fence)
 	}
 	large := 0
-	for _, a := range res.Msg.Assignments {
+	for _, a := range res.Assignments {
 		if a.Large {
 			if large > largeInputsMax {
 				continue // the next poll returns it again, if it is still leased
@@ -133,9 +131,9 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 				if infoOf(err).Code == "OVERLOADED" {
 					large = largeInputsMax + 1
 					// If this fails too, the attempt has one delivery fewer left.
-					_, _ = h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{
+					_, _ = h.api.SendWork(ctx, &apiv1.SendWorkRequest{
 						Session: welcome.Session, Namespace: q.Namespace, Withheld: []*apiv1.Fence{a.Fence},
-					}))
+					})
 				}
 				continue
 			}
@@ -201,12 +199,12 @@ func (h *handler) heartbeat(ctx context.Context, q *heartbeatRequest) (*heartbea
 		work.Progress = append(work.Progress,
 			&apiv1.Progress{Fence: p.Lease.fence(), Done: p.Done, Total: p.Total, Note: p.Note})
 	}
-	res, err := h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: q.Session, Namespace: q.Namespace, Work: work, Held: held}))
+	res, err := h.api.SendWork(ctx, &apiv1.SendWorkRequest{Session: q.Session, Namespace: q.Namespace, Work: work, Held: held})
 	if err != nil {
 		return nil, err
 	}
 	out := &heartbeatResponse{Cancel: []lease{}}
-	for _, r := range res.Msg.Revokes {
+	for _, r := range res.Revokes {
 		out.Cancel = running.take(out.Cancel, r.Fence)
 	}
 	return out, nil

@@ -30,17 +30,17 @@ func (r *run) statusOf(ctx context.Context, n *node) (*apiv1.ClusterStatusRespon
 	if err != nil {
 		return nil, err
 	}
-	res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	res, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("status of %s: %w", n.id, err)
 	}
-	switch id := res.Msg.ClusterId; {
+	switch id := res.ClusterId; {
 	case r.clusterID == "":
 		r.clusterID = id
 	case id != "" && id != r.clusterID:
 		r.fail(fmt.Errorf("%w: %s belongs to %s, not to %s", ErrSplit, n.id, id, r.clusterID))
 	}
-	return res.Msg, nil
+	return res, nil
 }
 
 // findLeader returns a healthy node that claims to lead, or nil.
@@ -120,7 +120,7 @@ func (r *run) remove(n, successor *node) action {
 
 func (r *run) callRemove(ctx context.Context, n *node) error {
 	return r.admin.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.RemoveNode(ctx, connect.NewRequest(&apiv1.RemoveNodeRequest{Id: n.id}))
+		_, err := api.RemoveNode(ctx, &apiv1.RemoveNodeRequest{Id: n.id})
 		if connect.CodeOf(err) == connect.CodeNotFound { // the response to an earlier attempt was lost
 			return nil
 		}
@@ -149,7 +149,7 @@ func (r *run) transferFrom(n *node) action {
 			return r.command(ctx, "cluster", "transfer")
 		}
 		return r.admin.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{}))
+			_, err := api.TransferLeadership(ctx, &apiv1.TransferLeadershipRequest{})
 			return err
 		})
 	}}

@@ -104,11 +104,11 @@ func (c *nodes) status(t testing.TB) (status *apiv1.ClusterStatusResponse) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must(t, c.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ClusterStatus(ctx, connect.NewRequest(new(apiv1.ClusterStatusRequest)))
+		res, err := api.ClusterStatus(ctx, new(apiv1.ClusterStatusRequest))
 		if err != nil {
 			return err
 		}
-		if status = res.Msg; status.LeaderId == "" {
+		if status = res; status.LeaderId == "" {
 			return sdk.ErrNoLeader
 		}
 		return nil

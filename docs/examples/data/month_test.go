@@ -23,8 +23,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -144,9 +142,9 @@ func (m month) awaitProblem(want bool) {
 	defer cancel()
 	isFailedRun := func(p *apiv1.Problem) bool { return p.Code == "DEAD_JOBS" && strings.Contains(p.Title, "daily") }
 	for range time.Tick(100 * time.Millisecond) {
-		res, err := m.api.ListProblems(ctx, connect.NewRequest(&apiv1.ListProblemsRequest{}))
+		res, err := m.api.ListProblems(ctx, &apiv1.ListProblemsRequest{})
 		m.must(err)
-		if slices.ContainsFunc(res.Msg.Problems, isFailedRun) == want {
+		if slices.ContainsFunc(res.Problems, isFailedRun) == want {
 			return
 		}
 	}

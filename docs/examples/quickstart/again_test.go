@@ -4,8 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/embedded"
@@ -25,16 +23,16 @@ func TestMain_AgainAndAgain(t *testing.T) {
 	}
 	defer node.Close()
 	err = node.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		status, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+		status, err := api.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 		if err != nil {
 			return err
 		}
-		if n := status.Msg.GetCounters(); n.GetJobsSucceeded() != runs || n.GetSessionsOpened() != runs || n.GetSessionsLost() != 0 || n.GetGrants() != n.GetCompletions() {
+		if n := status.GetCounters(); n.GetJobsSucceeded() != runs || n.GetSessionsOpened() != runs || n.GetSessionsLost() != 0 || n.GetGrants() != n.GetCompletions() {
 			t.Errorf("%v", n)
 		}
-		workers, err := api.ListWorkers(ctx, connect.NewRequest(&apiv1.ListWorkersRequest{}))
-		if err == nil && len(workers.Msg.GetWorkers()) != 0 {
-			t.Errorf("still there: %v", workers.Msg)
+		workers, err := api.ListWorkers(ctx, &apiv1.ListWorkersRequest{})
+		if err == nil && len(workers.GetWorkers()) != 0 {
+			t.Errorf("still there: %v", workers)
 		}
 		return err
 	})

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
@@ -220,7 +218,7 @@ func TestStall_APollingWorkerIsNotToldAtOnce(t *testing.T) {
 		Kinds:  []*apiv1.TaskKind{{Name: "task"}},
 	}
 	poll := func() bool {
-		res := must(api.PollWork(t.Context(), connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello}))).Msg
+		res := must(api.PollWork(t.Context(), &apiv1.PollWorkRequest{Hello: hello}))
 		hello.Session = res.Welcome.Session
 		for _, a := range res.Assignments {
 			hello.Held = append(hello.Held, a.Fence)

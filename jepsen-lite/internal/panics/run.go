@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/jepsen-lite/inject"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
@@ -122,13 +120,13 @@ func (r *run) checkNodes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	marker, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+	marker, err := api.HashState(ctx, &apiv1.HashStateRequest{})
 	if err != nil {
 		return err
 	}
 	var hashes []string
 	for _, n := range r.site.Nodes {
-		hash, err := r.checkNode(ctx, n, marker.Msg.GetIndex())
+		hash, err := r.checkNode(ctx, n, marker.GetIndex())
 		if err != nil {
 			return fmt.Errorf("node %s: %w", n.ID, err)
 		}
@@ -137,7 +135,7 @@ func (r *run) checkNodes(ctx context.Context) error {
 	if len(slices.Compact(slices.Clone(hashes))) != 1 {
 		return fmt.Errorf("%w: the state hashes differ: %v", ErrViolated, hashes)
 	}
-	fmt.Fprintf(r.out, "all nodes have the hash %.12s at index %d, and %d failed jobs\n", hashes[0], marker.Msg.GetIndex(), len(r.want))
+	fmt.Fprintf(r.out, "all nodes have the hash %.12s at index %d, and %d failed jobs\n", hashes[0], marker.GetIndex(), len(r.want))
 	return nil
 }
 
@@ -149,11 +147,11 @@ func (r *run) checkNode(ctx context.Context, n *site.Node, index uint64) (hash s
 	if err != nil {
 		return "", err
 	}
-	answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: 30_000}))
+	answer, err := api.NodeHash(ctx, &apiv1.NodeHashRequest{Index: index, WaitMs: 30_000})
 	if err != nil {
 		return "", err
 	}
-	if !answer.Msg.GetKnown() {
+	if !answer.GetKnown() {
 		return "", fmt.Errorf("it has no hash at index %d", index)
 	}
 	status, err := r.site.Status(ctx, n)
@@ -171,5 +169,5 @@ func (r *run) checkNode(ctx context.Context, n *site.Node, index uint64) (hash s
 	if err == nil && strings.Count(string(log), "inject.plantedPanic") < len(r.want) {
 		err = fmt.Errorf("%w: its log lacks the stack of a panic", ErrViolated)
 	}
-	return answer.Msg.GetHash(), err
+	return answer.GetHash(), err
 }

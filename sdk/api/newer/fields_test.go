@@ -128,11 +128,11 @@ type versionedNode struct {
 var unreachable = apiv1connect.NewFanfoldClient(noNetwork{}, "http://node.invalid")
 
 func (n *versionedNode) ClusterStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	context.Context, *apiv1.ClusterStatusRequest,
+) (*apiv1.ClusterStatusResponse, error) {
 	n.asked++
 	status := &apiv1.ClusterStatusResponse{NewestVersion: n.binary, ClusterVersion: n.cluster}
-	return connect.NewResponse(status), n.statusErr
+	return status, n.statusErr
 }
 
 // uncheckedUpTo lists the calls that need no check for rows up to a version.
@@ -220,16 +220,14 @@ func TestThan_AsksOnlyWhenItMust(t *testing.T) {
 // olderLister is a load balancer that sends lists to a node which ignores the fields it does not know.
 type olderLister struct{ versionedNode }
 
-func (*olderLister) ListJobs(
-	context.Context, *connect.Request[apiv1.ListJobsRequest],
-) (*connect.Response[apiv1.ListJobsResponse], error) {
-	return connect.NewResponse(&apiv1.ListJobsResponse{Jobs: []*apiv1.JobStatus{{}}}), nil
+func (*olderLister) ListJobs(context.Context, *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+	return &apiv1.ListJobsResponse{Jobs: []*apiv1.JobStatus{{}}}, nil
 }
 
 func TestThan_RejectsAListThatIgnoredTheInputFilter(t *testing.T) {
 	client := Than(&olderLister{versionedNode{binary: 10, cluster: 9}})
 	for _, q := range []*apiv1.ListJobsRequest{{WhereInput: map[string]string{"a": "1"}}, {Words: []string{"a"}}} {
-		_, err := client.ListJobs(t.Context(), connect.NewRequest(q))
+		_, err := client.ListJobs(t.Context(), q)
 		if connect.CodeOf(err) != connect.CodeFailedPrecondition {
 			t.Errorf("%v: %v", q, err)
 		}

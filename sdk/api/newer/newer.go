@@ -113,16 +113,16 @@ func (n *node) needBinary(ctx context.Context, version uint32, feature string) e
 	if n.version.Load() >= version {
 		return nil
 	}
-	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	status, err := n.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	switch {
 	case connect.CodeOf(err) == connect.CodePermissionDenied: // the token may still allow the request itself
 	case err != nil:
 		return err
-	case status.Msg.GetNewestVersion() < version:
-		return conflict("node " + status.Msg.GetNodeId() + " runs an older version that does not support " +
+	case status.GetNewestVersion() < version:
+		return conflict("node " + status.GetNodeId() + " runs an older version that does not support " +
 			feature + ": upgrade the nodes first")
 	default:
-		version = status.Msg.GetNewestVersion()
+		version = status.GetNewestVersion()
 	}
 	n.version.Store(version)
 	return nil
@@ -130,11 +130,11 @@ func (n *node) needBinary(ctx context.Context, version uint32, feature string) e
 
 // needCluster returns an error if the cluster's version is older than the row's.
 func (n *node) needCluster(ctx context.Context, row *Row) error {
-	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	status, err := n.ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	switch {
 	case connect.CodeOf(err) == connect.CodePermissionDenied: // as in needBinary
 		return nil
-	case err == nil && status.Msg.GetClusterVersion() < row.Since:
+	case err == nil && status.GetClusterVersion() < row.Since:
 		return conflict(row.Rejection())
 	}
 	return err

@@ -1317,6 +1317,9 @@ func (m *Report_Result) MarshalToVT(dAtA []byte) (int, error) {
 }
 
 func (m *Report_Result) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
 	i := len(dAtA)
 	if m.Result != nil {
 		size, err := m.Result.MarshalToSizedBufferVT(dAtA[:i])
@@ -1340,6 +1343,9 @@ func (m *Report_Failure) MarshalToVT(dAtA []byte) (int, error) {
 }
 
 func (m *Report_Failure) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
 	i := len(dAtA)
 	if m.Failure != nil {
 		size, err := m.Failure.MarshalToSizedBufferVT(dAtA[:i])
@@ -1363,6 +1369,9 @@ func (m *Report_Release) MarshalToVT(dAtA []byte) (int, error) {
 }
 
 func (m *Report_Release) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
 	i := len(dAtA)
 	i--
 	if m.Release {
@@ -2203,22 +2212,9 @@ func (m *JournalWrite) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Compensate) > 0 {
-		var pksize2 int
-		for _, num := range m.Compensate {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Compensate {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Compensate)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -2272,22 +2268,9 @@ func (m *JournalWrite) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x52
 	}
 	if len(m.Await) > 0 {
-		var pksize4 int
-		for _, num := range m.Await {
-			pksize4 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize4
-		j3 := i
-		for _, num := range m.Await {
-			for num >= 1<<7 {
-				dAtA[j3] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j3++
-			}
-			dAtA[j3] = uint8(num)
-			j3++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize4))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Await)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x4a
 	}
@@ -2314,22 +2297,9 @@ func (m *JournalWrite) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		}
 	}
 	if len(m.Cancel) > 0 {
-		var pksize6 int
-		for _, num := range m.Cancel {
-			pksize6 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize6
-		j5 := i
-		for _, num := range m.Cancel {
-			for num >= 1<<7 {
-				dAtA[j5] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j5++
-			}
-			dAtA[j5] = uint8(num)
-			j5++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize6))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Cancel)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x32
 	}
@@ -2505,22 +2475,9 @@ func (m *JournalRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x3a
 	}
 	if len(m.Handles) > 0 {
-		var pksize2 int
-		for _, num := range m.Handles {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Handles {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Handles)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x32
 	}
@@ -5812,6 +5769,10 @@ func (m *Hello) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
+			dEpTh := dEpTh - 1
+			if dEpTh < 0 {
+				return protohelpers.ErrRecursionDepth
+			}
 			if m.Labels == nil {
 				m.Labels = make(map[string]string)
 			}
@@ -8459,6 +8420,10 @@ func (m *Assignment) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
+			}
+			dEpTh := dEpTh - 1
+			if dEpTh < 0 {
+				return protohelpers.ErrRecursionDepth
 			}
 			if m.Headers == nil {
 				m.Headers = make(map[string]string)

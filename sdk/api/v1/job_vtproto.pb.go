@@ -2321,6 +2321,10 @@ func (m *JobOptions) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
+			dEpTh := dEpTh - 1
+			if dEpTh < 0 {
+				return protohelpers.ErrRecursionDepth
+			}
 			if m.Headers == nil {
 				m.Headers = make(map[string]string)
 			}
@@ -2479,6 +2483,10 @@ func (m *JobOptions) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
+			}
+			dEpTh := dEpTh - 1
+			if dEpTh < 0 {
+				return protohelpers.ErrRecursionDepth
 			}
 			if m.Attributes == nil {
 				m.Attributes = make(map[string]string)

@@ -147,22 +147,9 @@ func (m *JournalExcerpt) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x32
 	}
 	if len(m.Running) > 0 {
-		var pksize2 int
-		for _, num := range m.Running {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Running {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Running)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x2a
 	}

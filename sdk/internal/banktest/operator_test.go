@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -68,9 +66,9 @@ func (s *shop) follow(advice string) bool {
 // retry retries a job, from a journal entry unless that is "", and returns the cluster's note.
 func (s *shop) retry(id, entry string) (note string, err error) {
 	err = s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, From: entry}))
+		res, err := api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: id, From: entry})
 		if err == nil {
-			note = res.Msg.Note
+			note = res.Note
 		}
 		return err
 	})
@@ -79,9 +77,9 @@ func (s *shop) retry(id, entry string) (note string, err error) {
 
 func (s *shop) problems() (all []*apiv1.Problem) {
 	s.must(s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListProblems(ctx, connect.NewRequest(&apiv1.ListProblemsRequest{}))
+		res, err := api.ListProblems(ctx, &apiv1.ListProblemsRequest{})
 		if err == nil {
-			all = res.Msg.Problems
+			all = res.Problems
 		}
 		return err
 	}))

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -126,7 +125,7 @@ func TestRepair_PaysEachPayoutExactlyOnce(t *testing.T) {
 func (s *shop) replace(id string, p payout) {
 	input := &apiv1.Value{Inline: fmt.Appendf(nil, `{"Trouble":%q,"Account":%q}`, p.Trouble, p.Account)}
 	s.must(s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.ForkJob(ctx, connect.NewRequest(&apiv1.ForkJobRequest{Id: id, Input: input, Replace: true}))
+		_, err := api.ForkJob(ctx, &apiv1.ForkJobRequest{Id: id, Input: input, Replace: true})
 		return err
 	}))
 }
@@ -134,7 +133,7 @@ func (s *shop) replace(id string, p payout) {
 func (s *shop) retryInBulk() {
 	q := &apiv1.StartBulkRequest{Operation: &apiv1.BulkOperation{Action: "RETRY", All: true}}
 	s.must(s.client.Call(s.ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.StartBulk(ctx, connect.NewRequest(q))
+		_, err := api.StartBulk(ctx, q)
 		return err
 	}))
 }

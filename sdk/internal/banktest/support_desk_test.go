@@ -14,7 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -187,19 +186,19 @@ func (k *ticket) execute(ctx context.Context, api apiv1connect.FanfoldClient, wo
 	input := &apiv1.Value{Inline: doc}
 	switch verb := words[0] + " " + words[1]; {
 	case verb == "job retry" && len(words) == 3:
-		_, err = api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: words[2]}))
+		_, err = api.RetryJob(ctx, &apiv1.RetryJobRequest{Id: words[2]})
 	case verb == "job retry":
-		_, err = api.RetryJobWithInput(ctx, connect.NewRequest(&apiv1.RetryJobWithInputRequest{
+		_, err = api.RetryJobWithInput(ctx, &apiv1.RetryJobWithInputRequest{
 			Id: words[2], Input: input, Step: flag("--step"), NoEffect: flags["--no-effect"],
-		}))
+		})
 	case verb == "job fork":
-		_, err = api.ForkJob(ctx, connect.NewRequest(&apiv1.ForkJobRequest{
+		_, err = api.ForkJob(ctx, &apiv1.ForkJobRequest{
 			Id: words[2], From: flag("--from"), Input: input, Replace: true,
-		}))
+		})
 	case verb == "job set":
 		n, _ := strconv.ParseUint(flag("--tolerate"), 10, 64)
 		q := &apiv1.SetMapRequest{Id: words[2], Step: flag("--step"), Tolerate: &n}
-		_, err = api.SetMap(ctx, connect.NewRequest(q))
+		_, err = api.SetMap(ctx, q)
 	case verb == "submit --task" && flag("--task") == k.send.Name():
 		var item delivery
 		if err = json.Unmarshal(doc, &item); err == nil {
@@ -219,9 +218,9 @@ func (k *ticket) shownInput() string {
 	}
 	shown := input.String()
 	_ = k.client.Call(k.t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		page, err := api.ListJournal(ctx, connect.NewRequest(&apiv1.ListJournalRequest{Id: k.job, WithValues: true}))
-		if err == nil && page.Msg.Run > 0 {
-			shown = string(page.Msg.Entries[0].Value)
+		page, err := api.ListJournal(ctx, &apiv1.ListJournalRequest{Id: k.job, WithValues: true})
+		if err == nil && page.Run > 0 {
+			shown = string(page.Entries[0].Value)
 		}
 		return err // a graph has no journal
 	})

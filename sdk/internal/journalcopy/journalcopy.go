@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -104,9 +103,9 @@ func (r reader) page(ctx context.Context, after uint64) (page *apiv1.ListJournal
 	q := &apiv1.ListJournalRequest{Id: r.job.Id, Namespace: r.job.Namespace, Step: r.step, After: after, PageSize: pageSize, WithValues: true}
 	q.WithCurrent = after == 0
 	err = r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListJournal(ctx, connect.NewRequest(q))
+		res, err := api.ListJournal(ctx, q)
 		if err == nil {
-			page = res.Msg
+			page = res
 		}
 		return err
 	})

@@ -42,7 +42,7 @@ func extraTime(request any) time.Duration {
 }
 
 // Method is a unary method of the API, written as a method expression.
-type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
+type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *Req) (*Res, error)
 
 // Call makes a unary call. It moves on to the next address when one does not respond, and retries
 // for a few seconds while there is no leader. The call must be idempotent. All calls of the API
@@ -50,9 +50,9 @@ type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *con
 func Call[Req, Res any](ctx context.Context, c *Client, method Method[Req, Res], request *Req) (*Res, error) {
 	var answer *Res
 	err := c.unary(ctx, extraTime(request), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		response, err := method(api, ctx, connect.NewRequest(request))
+		response, err := method(api, ctx, request)
 		if err == nil {
-			answer = response.Msg
+			answer = response
 		}
 		return err
 	})
@@ -98,7 +98,7 @@ const (
 func (c *Client) cancelIfSilent(call context.Context, address string, cancel context.CancelCauseFunc) {
 	for Sleep(call, silenceCheck) == nil {
 		timeout := time.AfterFunc(silenceTimeout, func() { cancel(errNoResponse) })
-		_, _ = c.At(address).ClusterStatus(call, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+		_, _ = c.At(address).ClusterStatus(call, &apiv1.ClusterStatusRequest{Brief: true})
 		timeout.Stop()
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
@@ -20,10 +18,8 @@ type addingNode struct {
 	delay time.Duration
 }
 
-func (n *addingNode) AddNode(
-	ctx context.Context, _ *connect.Request[apiv1.AddNodeRequest],
-) (*connect.Response[apiv1.AddNodeResponse], error) {
-	return connect.NewResponse(&apiv1.AddNodeResponse{ClusterId: n.address}), Sleep(ctx, n.delay)
+func (n *addingNode) AddNode(ctx context.Context, _ *apiv1.AddNodeRequest) (*apiv1.AddNodeResponse, error) {
+	return &apiv1.AddNodeResponse{ClusterId: n.address}, Sleep(ctx, n.delay)
 }
 
 func TestCall_ASlowCallLeavesOnlyASilentNode(t *testing.T) {

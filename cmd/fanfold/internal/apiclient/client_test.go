@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -33,10 +33,8 @@ type node struct {
 	upload map[uint32][]byte
 }
 
-func (n *node) ClusterStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{ClusterId: n.cluster, NewestVersion: 3}), nil
+func (n *node) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	return &apiv1.ClusterStatusResponse{ClusterId: n.cluster, NewestVersion: 3}, nil
 }
 
 func (n *node) next() error {
@@ -49,16 +47,16 @@ func (n *node) next() error {
 	return n.answer(n.calls)
 }
 
-func (n *node) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*connect.Response[apiv1.GetJobResponse], error) {
+func (n *node) GetJob(context.Context, *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
 	if err := n.next(); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&apiv1.GetJobResponse{Job: &apiv1.JobStatus{Id: n.address}}), nil
+	return &apiv1.GetJobResponse{Job: &apiv1.JobStatus{Id: n.address}}, nil
 }
 
 // ReadValue breaks off after the first chunk when the answer is an error.
 func (n *node) ReadValue(
-	_ context.Context, _ *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse],
+	_ context.Context, _ *apiv1.ReadValueRequest, stream *connect.ServerStream[apiv1.ReadValueResponse],
 ) error {
 	failed := n.next()
 	for _, chunk := range n.chunks {
@@ -72,11 +70,11 @@ func (n *node) ReadValue(
 	return nil
 }
 
-func (n *node) PutChunk(_ context.Context, r *connect.Request[apiv1.PutChunkRequest]) (*connect.Response[apiv1.PutChunkResponse], error) {
+func (n *node) PutChunk(_ context.Context, r *apiv1.PutChunkRequest) (*apiv1.PutChunkResponse, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.upload[r.Msg.GetIndex()] = r.Msg.GetData()
-	return connect.NewResponse(&apiv1.PutChunkResponse{}), nil
+	n.upload[r.GetIndex()] = r.GetData()
+	return &apiv1.PutChunkResponse{}, nil
 }
 
 func serve(t *testing.T, n *node) *node {

@@ -66,7 +66,7 @@ func (d *download) untilStalled(ctx context.Context, c *Client) (stalled bool, e
 		d.out.Restart()
 		d.resumed = d.out.Written > 0
 		d.received = 0
-		return api.ReadValue(ctx, connect.NewRequest(d.request))
+		return api.ReadValue(ctx, d.request)
 	}
 	err = Stream(ctx, c, open, func(message *apiv1.ReadValueResponse) error {
 		timer.Stop() // a slow writer is no stall

@@ -20,7 +20,7 @@ type changingNode struct {
 }
 
 func (n *changingNode) ReadValue(
-	_ context.Context, _ *connect.Request[apiv1.ReadValueRequest], out *connect.ServerStream[apiv1.ReadValueResponse],
+	_ context.Context, _ *apiv1.ReadValueRequest, out *connect.ServerStream[apiv1.ReadValueResponse],
 ) error {
 	if n.breaks == 30 {
 		return out.Send(&apiv1.ReadValueResponse{Data: []byte(n.second)})
@@ -37,7 +37,7 @@ type stuckNode struct {
 }
 
 func (n *stuckNode) ReadValue(
-	ctx context.Context, _ *connect.Request[apiv1.ReadValueRequest], out *connect.ServerStream[apiv1.ReadValueResponse],
+	ctx context.Context, _ *apiv1.ReadValueRequest, out *connect.ServerStream[apiv1.ReadValueResponse],
 ) error {
 	_ = out.Send(&apiv1.ReadValueResponse{Data: []byte("0123")})
 	if n.stalls {

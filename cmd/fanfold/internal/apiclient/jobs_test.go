@@ -9,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -20,12 +18,10 @@ import (
 // searchingNode needs a minute for its jobs, and finds one every 20 seconds.
 type searchingNode struct{ node }
 
-func (n *searchingNode) ListJobs(
-	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
-) (*connect.Response[apiv1.ListJobsResponse], error) {
-	res := &apiv1.ListJobsResponse{NextPageToken: req.Msg.GetPageToken() + "."}
-	if !req.Msg.GetAllowPartial() {
-		return connect.NewResponse(res), Sleep(ctx, time.Minute)
+func (n *searchingNode) ListJobs(ctx context.Context, req *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+	res := &apiv1.ListJobsResponse{NextPageToken: req.GetPageToken() + "."}
+	if !req.GetAllowPartial() {
+		return res, Sleep(ctx, time.Minute)
 	}
 	if len(res.NextPageToken)%20 == 0 {
 		res.Jobs = []*apiv1.JobStatus{{}}
@@ -33,7 +29,7 @@ func (n *searchingNode) ListJobs(
 	if len(res.NextPageToken) == 60 {
 		res.NextPageToken = ""
 	}
-	return connect.NewResponse(res), Sleep(ctx, time.Second)
+	return res, Sleep(ctx, time.Second)
 }
 
 func withSearchingNode(t *testing.T, test func(*testing.T, *Client)) {

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -74,11 +72,11 @@ func (c *Client) isLive(ctx context.Context, address string) bool {
 func (c *Client) status(ctx context.Context, address string) *apiv1.ClusterStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	res, err := c.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	res, err := c.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	if err != nil {
 		return nil
 	}
-	return res.Msg
+	return res
 }
 
 // leaderOf returns the URL of the leader that the node at address has named. It returns "" unless

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -19,10 +17,8 @@ type viewer struct {
 	status *apiv1.ClusterStatusResponse
 }
 
-func (v viewer) ClusterStatus(
-	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
-) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(v.status), nil
+func (v viewer) ClusterStatus(context.Context, *apiv1.ClusterStatusRequest) (*apiv1.ClusterStatusResponse, error) {
+	return v.status, nil
 }
 
 func TestStatus_PrefersTheBestInformedOfTheGivenAddresses(t *testing.T) {

@@ -25,9 +25,9 @@ func (c *Client) Submit(ctx context.Context, job *apiv1.Job) (*apiv1.SubmitResul
 	err := c.unary(ctx, 0, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		var connected atomic.Bool
 		trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-		response, err := api.SubmitJobs(httptrace.WithClientTrace(ctx, trace), connect.NewRequest(request))
+		response, err := api.SubmitJobs(httptrace.WithClientTrace(ctx, trace), request)
 		if err == nil {
-			results = response.Msg.GetResults()
+			results = response.GetResults()
 		} else if connected.Load() && leavesOutcomeUnknown(err) {
 			unknown = true
 		}

@@ -112,12 +112,13 @@ func (c *Client) probe(ctx context.Context, address string, timeout time.Duratio
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := time.Now()
-	res, err := c.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: brief}))
+	ctx, call := connect.NewClientContext(ctx)
+	res, err := c.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: brief})
 	if err != nil {
 		return Probe{Address: address, Err: err}
 	}
-	file := res.Header().Get(secret.FileHeader)
-	return Probe{Address: address, Status: res.Msg, Took: time.Since(began), SecretFile: file}
+	file := call.ResponseHeader().Get(secret.FileHeader)
+	return Probe{Address: address, Status: res, Took: time.Since(began), SecretFile: file}
 }
 
 // Conflict returns an error if the given addresses lead to more than one cluster.

@@ -5,11 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -32,9 +30,8 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 	sent := 0
 	id, sum, err := wire.Upload(document, func(id []byte, index uint32, chunk []byte) error {
 		err := c.unary(ctx, 0, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk})
-			req.Header().Set(wire.NamespaceHeader, namespace)
-			_, err := api.PutChunk(ctx, req)
+			req := &apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk}
+			_, err := api.PutChunk(wire.WithHeader(ctx, wire.NamespaceHeader, namespace), req)
 			return err
 		})
 		if err == nil {

@@ -9,13 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
@@ -204,11 +202,11 @@ func (m *machine) rss(field usage.MemoryField) float64 {
 
 // status returns the cluster status as m.leader reports it.
 func (m *machine) status(ctx context.Context) (*apiv1.ClusterStatusResponse, error) {
-	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	return answer.Msg, nil
+	return answer, nil
 }
 
 // sleep waits for d. If ctx is done first, it returns the cause.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -48,17 +47,16 @@ func clusterHashCmd(a *cli.App) *cobra.Command {
 			for i, address := range client.Members(ctx, status) {
 				node := status.GetNodes()[i]
 				asking, cancel := context.WithTimeout(ctx, hashWaitMS*time.Millisecond+checkTimeout)
-				answer, err := client.At(address).NodeHash(asking, connect.NewRequest(
-					&apiv1.NodeHashRequest{Index: marker.GetIndex(), WaitMs: hashWaitMS}))
+				answer, err := client.At(address).NodeHash(asking, &apiv1.NodeHashRequest{Index: marker.GetIndex(), WaitMs: hashWaitMS})
 				cancel()
-				if err == nil && answer.Msg.GetNodeId() != node.GetId() { // release 0.2 does not relay
+				if err == nil && answer.GetNodeId() != node.GetId() { // release 0.2 does not relay
 					err = fmt.Errorf("%s cannot be reached from here", node.GetApiAddress())
 				}
 				if err != nil {
 					missing = append(missing, fmt.Errorf("node %s: %w", node.GetId(), err))
 					continue
 				}
-				hashes = append(hashes, answer.Msg)
+				hashes = append(hashes, answer)
 			}
 			if err := printHashes(a, hashes); err != nil {
 				return err

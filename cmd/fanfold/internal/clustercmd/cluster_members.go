@@ -6,14 +6,13 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -131,11 +130,11 @@ func leaderStatus(ctx context.Context, client *apiclient.Client) (*apiv1.Cluster
 func statusAt(ctx context.Context, client *apiclient.Client, address string) *apiv1.ClusterStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	res, err := client.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	res, err := client.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{Brief: true})
 	if err != nil {
 		return nil
 	}
-	return res.Msg
+	return res
 }
 
 // describeMembers warns about each way in which a cluster is weaker than its operator may think.

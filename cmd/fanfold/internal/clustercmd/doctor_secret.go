@@ -6,10 +6,9 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/secret"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // checkSecrets reports which secrets each node trusts, if the command has a secret file. A node that
@@ -63,9 +62,9 @@ func checkSecretFile(p apiclient.Probe) []Finding {
 func secretsAt(ctx context.Context, client *apiclient.Client, address string) (ids string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	res, err := client.At(address).ListTokens(ctx, connect.NewRequest(&apiv1.ListTokensRequest{}))
-	if err != nil {
+	ctx, call := connect.NewClientContext(ctx)
+	if _, err := client.At(address).ListTokens(ctx, &apiv1.ListTokensRequest{}); err != nil {
 		return "", err
 	}
-	return res.Header().Get(secret.ClosedHeader), nil
+	return call.ResponseHeader().Get(secret.ClosedHeader), nil
 }

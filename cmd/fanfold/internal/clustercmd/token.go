@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -173,10 +173,11 @@ func listTokens(ctx context.Context, client *apiclient.Client) (all []*apiv1.Tok
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	list := func(
-		api apiv1connect.FanfoldClient, ctx context.Context, req *connect.Request[apiv1.ListTokensRequest],
-	) (*connect.Response[apiv1.ListTokensResponse], error) {
+		api apiv1connect.FanfoldClient, ctx context.Context, req *apiv1.ListTokensRequest,
+	) (*apiv1.ListTokensResponse, error) {
+		ctx, call := connect.NewClientContext(ctx)
 		res, err := api.ListTokens(ctx, req)
-		closed = err == nil && res.Header().Get(secret.ClosedHeader) != ""
+		closed = err == nil && call.ResponseHeader().Get(secret.ClosedHeader) != ""
 		return res, err
 	}
 	answer, err := apiclient.Call(ctx, client, list, &apiv1.ListTokensRequest{})

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -67,9 +65,9 @@ func (r *run) hashOf(ctx context.Context, node *localcluster.Node, index uint64)
 	defer ticker.Stop()
 	for {
 		answer, err := r.cluster.Remote().At(node.API).NodeHash(ctx,
-			connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: time.Second.Milliseconds()}))
-		if err == nil && answer.Msg.GetKnown() {
-			return answer.Msg.GetHash(), nil
+			&apiv1.NodeHashRequest{Index: index, WaitMs: time.Second.Milliseconds()})
+		if err == nil && answer.GetKnown() {
+			return answer.GetHash(), nil
 		}
 		select {
 		case <-ctx.Done():

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -246,9 +246,9 @@ func jobWatchCmd(a *cli.App) *cobra.Command {
 				err := apiclient.Stream(ctx, client,
 					func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.WatchJobResponse], error) {
 						return api.WatchJob(ctx,
-							connect.NewRequest(&apiv1.WatchJobRequest{
+							&apiv1.WatchJobRequest{
 								Id: id, Namespace: namespace, IntervalMs: watchIntervalMS,
-							}))
+							})
 					},
 					func(message *apiv1.WatchJobResponse) error {
 						if message.GetJob() == nil {

@@ -8,15 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/dashboard/items"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -94,18 +92,14 @@ func runningSplits(
 // itemsAPI implements items.API with the command line's retries.
 type itemsAPI struct{ client *apiclient.Client }
 
-func (i itemsAPI) ListTasks(
-	ctx context.Context, q *connect.Request[apiv1.ListTasksRequest],
-) (*connect.Response[apiv1.ListTasksResponse], error) {
-	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListTasks, q.Msg)
-	return connect.NewResponse(answer), err
+func (i itemsAPI) ListTasks(ctx context.Context, q *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListTasks, q)
+	return answer, err
 }
 
-func (i itemsAPI) ListAttempts(
-	ctx context.Context, q *connect.Request[apiv1.ListAttemptsRequest],
-) (*connect.Response[apiv1.ListAttemptsResponse], error) {
-	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListAttempts, q.Msg)
-	return connect.NewResponse(answer), err
+func (i itemsAPI) ListAttempts(ctx context.Context, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
+	answer, err := apiclient.Call(ctx, i.client, apiv1connect.FanfoldClient.ListAttempts, q)
+	return answer, err
 }
 
 func runningSplitRows(rows *output.Rows, running []*apiv1.Attempt) {

@@ -10,11 +10,9 @@ import (
 	"strconv"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Node is a member of the cluster. Its ID, directory and addresses stay the same across restarts.
@@ -143,11 +141,11 @@ func (c *Cluster) StartAll(ctx context.Context) error {
 // StatusAt asks the node at an API address for its own view of the cluster, once. It is safe for
 // concurrent use.
 func (c *Cluster) StatusAt(ctx context.Context, address string) (*apiv1.ClusterStatusResponse, error) {
-	answer, err := c.remote.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	answer, err := c.remote.At(address).ClusterStatus(ctx, &apiv1.ClusterStatusRequest{})
 	if err != nil {
 		return nil, err
 	}
-	return answer.Msg, nil
+	return answer, nil
 }
 
 // Leader returns the node that says it leads, or nil.

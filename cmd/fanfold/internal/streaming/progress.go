@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
@@ -65,9 +63,9 @@ func call[Req, Res any](
 	ctx context.Context, client *sdk.Client, method apiclient.Method[Req, Res], request *Req,
 ) (response *Res, _ error) {
 	err := client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		answer, err := method(api, ctx, connect.NewRequest(request))
+		answer, err := method(api, ctx, request)
 		if err == nil {
-			response = answer.Msg
+			response = answer
 		}
 		return err
 	})

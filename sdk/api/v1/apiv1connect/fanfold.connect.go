@@ -280,242 +280,242 @@ const (
 type FanfoldClient interface {
 	// SubmitJobs creates jobs, each one atomically, and responds after commit. It is safe to retry
 	// with the same IDs.
-	SubmitJobs(context.Context, *connect.Request[v1.SubmitJobsRequest]) (*connect.Response[v1.SubmitJobsResponse], error)
+	SubmitJobs(context.Context, *v1.SubmitJobsRequest) (*v1.SubmitJobsResponse, error)
 	// SubmitStream is the streaming form of SubmitJobs. Each request gets one response, in order. An
 	// error ends the stream.
-	SubmitStream(context.Context) *connect.BidiStreamForClient[v1.SubmitJobsRequest, v1.SubmitJobsResponse]
+	SubmitStream(context.Context) (*connect.BidiStreamForClientSimple[v1.SubmitJobsRequest, v1.SubmitJobsResponse], error)
 	// AwaitJobs receives job IDs and responds once for each, when the job has finished.
-	AwaitJobs(context.Context) *connect.BidiStreamForClient[v1.AwaitJobsRequest, v1.AwaitJobsResponse]
+	AwaitJobs(context.Context) (*connect.BidiStreamForClientSimple[v1.AwaitJobsRequest, v1.AwaitJobsResponse], error)
 	// GetJob returns a job's status. With wait_ms it blocks until the job finishes or the time is up.
-	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	GetJob(context.Context, *v1.GetJobRequest) (*v1.GetJobResponse, error)
 	// FindJob looks a job up by its unique key, or else by its idempotency key.
-	FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error)
+	FindJob(context.Context, *v1.FindJobRequest) (*v1.FindJobResponse, error)
 	// ListJobs lists jobs, newest first, a page at a time.
-	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
+	ListJobs(context.Context, *v1.ListJobsRequest) (*v1.ListJobsResponse, error)
 	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
-	CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error)
+	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// ListRetries lists the tasks that are backing off, grouped by error.
-	ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error)
+	ListRetries(context.Context, *v1.ListRetriesRequest) (*v1.ListRetriesResponse, error)
 	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
 	// node has recorded them.
-	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
+	GetHistory(context.Context, *v1.GetHistoryRequest) (*v1.GetHistoryResponse, error)
 	// ListProblems lists what needs attention in a namespace, as the responding node sees it.
-	ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error)
+	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
-	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
+	ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error)
 	// WatchJob sends a job's status immediately and then on every change, at most once per
 	// interval_ms, until the job finishes.
-	WatchJob(context.Context, *connect.Request[v1.WatchJobRequest]) (*connect.ServerStreamForClient[v1.WatchJobResponse], error)
+	WatchJob(context.Context, *v1.WatchJobRequest) (*connect.ServerStreamForClient[v1.WatchJobResponse], error)
 	// CancelJob cancels an unfinished job.
-	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
+	CancelJob(context.Context, *v1.CancelJobRequest) (*v1.CancelJobResponse, error)
 	// RetryJob resumes a failed or canceled job. A step that succeeded is kept, unless it was
 	// compensated or depends on a step that runs again.
-	RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
 	// RetryJobWithInput is RetryJob with a corrected input. It fails with CONFLICT if a step whose
 	// input would change may have had an effect. It requires cluster version 10, and is a call of its
 	// own because an older node would drop an unknown protobuf field, and retry with the old input.
-	RetryJobWithInput(context.Context, *connect.Request[v1.RetryJobWithInputRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	RetryJobWithInput(context.Context, *v1.RetryJobWithInputRequest) (*v1.RetryJobResponse, error)
 	// RetryNow ends the backoff of a job's tasks in RETRY. It requires cluster version 5.
-	RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error)
+	RetryNow(context.Context, *v1.RetryNowRequest) (*v1.RetryNowResponse, error)
 	// StartJob starts a scheduled job now, or changes its start time.
-	StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error)
+	StartJob(context.Context, *v1.StartJobRequest) (*v1.StartJobResponse, error)
 	// PauseJob stops a job from starting tasks, now or before a given step. Running tasks finish.
-	PauseJob(context.Context, *connect.Request[v1.PauseJobRequest]) (*connect.Response[v1.PauseJobResponse], error)
+	PauseJob(context.Context, *v1.PauseJobRequest) (*v1.PauseJobResponse, error)
 	// ResumeJob resumes a paused job. If the job is not paused, it clears its breakpoints.
-	ResumeJob(context.Context, *connect.Request[v1.ResumeJobRequest]) (*connect.Response[v1.ResumeJobResponse], error)
+	ResumeJob(context.Context, *v1.ResumeJobRequest) (*v1.ResumeJobResponse, error)
 	// ChangeInput replaces the input of an unfinished job, or of one of its waiting tasks.
-	ChangeInput(context.Context, *connect.Request[v1.ChangeInputRequest]) (*connect.Response[v1.ChangeInputResponse], error)
+	ChangeInput(context.Context, *v1.ChangeInputRequest) (*v1.ChangeInputResponse, error)
 	// ForkJob starts a new job from a step of another job, reusing the results of earlier steps.
-	ForkJob(context.Context, *connect.Request[v1.ForkJobRequest]) (*connect.Response[v1.ForkJobResponse], error)
+	ForkJob(context.Context, *v1.ForkJobRequest) (*v1.ForkJobResponse, error)
 	// PreviewRerun is the dry run of RetryJob and ForkJob: it lists which steps would be kept and
 	// which would run, and changes nothing. It fails as they would, except that it does not check
 	// task types, quotas and admission limits. Previewing a retry requires cluster version 5.
-	PreviewRerun(context.Context, *connect.Request[v1.PreviewRerunRequest]) (*connect.Response[v1.PreviewRerunResponse], error)
+	PreviewRerun(context.Context, *v1.PreviewRerunRequest) (*v1.PreviewRerunResponse, error)
 	// BindJob pins a job to a worker version. From then on only such workers get its tasks.
-	BindJob(context.Context, *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error)
+	BindJob(context.Context, *v1.BindJobRequest) (*v1.BindJobResponse, error)
 	// RollJobs moves pinned jobs from one worker version to another, up to 1,000 per call.
-	RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error)
+	RollJobs(context.Context, *v1.RollJobsRequest) (*v1.RollJobsResponse, error)
 	// AnnounceWorkflows stores what a worker has registered. Only a session's first call counts.
-	AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error)
+	AnnounceWorkflows(context.Context, *v1.AnnounceWorkflowsRequest) (*v1.AnnounceWorkflowsResponse, error)
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
-	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
-	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	ListWorkflows(context.Context, *v1.ListWorkflowsRequest) (*v1.ListWorkflowsResponse, error)
+	GetWorkflow(context.Context, *v1.GetWorkflowRequest) (*v1.GetWorkflowResponse, error)
 	// DescribeSignal returns an example of a signal's value, as the connected workers declare it.
-	DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error)
+	DescribeSignal(context.Context, *v1.DescribeSignalRequest) (*v1.DescribeSignalResponse, error)
 	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
-	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
+	DeleteWorkflow(context.Context, *v1.DeleteWorkflowRequest) (*v1.DeleteWorkflowResponse, error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
-	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
+	ListVersions(context.Context, *v1.ListVersionsRequest) (*v1.ListVersionsResponse, error)
 	// SetMap changes the concurrency and the failure tolerance of a map that has started and not
 	// finished.
-	SetMap(context.Context, *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error)
+	SetMap(context.Context, *v1.SetMapRequest) (*v1.SetMapResponse, error)
 	// SendSignal delivers a value to a step that waits for it.
-	SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error)
+	SendSignal(context.Context, *v1.SendSignalRequest) (*v1.SendSignalResponse, error)
 	// AwaitReply returns the outcome of a request, which is a signal that was sent with request set.
 	// With wait_ms it blocks until there is one or the time is up. It requires cluster version 6.
-	AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error)
+	AwaitReply(context.Context, *v1.AwaitReplyRequest) (*v1.AwaitReplyResponse, error)
 	// CreateLink creates a single-use approval page through which one person can signal a job.
-	CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error)
+	CreateLink(context.Context, *v1.CreateLinkRequest) (*v1.CreateLinkResponse, error)
 	// PurgeJob deletes a finished job with its results and blobs.
-	PurgeJob(context.Context, *connect.Request[v1.PurgeJobRequest]) (*connect.Response[v1.PurgeJobResponse], error)
+	PurgeJob(context.Context, *v1.PurgeJobRequest) (*v1.PurgeJobResponse, error)
 	// PutChunk uploads one chunk of a payload larger than 256 KiB. Blobs that nothing refers to are
 	// deleted after an hour.
-	PutChunk(context.Context, *connect.Request[v1.PutChunkRequest]) (*connect.Response[v1.PutChunkResponse], error)
+	PutChunk(context.Context, *v1.PutChunkRequest) (*v1.PutChunkResponse, error)
 	// ReadValue streams a job's input, its result, one step's result or a leased task's input.
-	ReadValue(context.Context, *connect.Request[v1.ReadValueRequest]) (*connect.ServerStreamForClient[v1.ReadValueResponse], error)
+	ReadValue(context.Context, *v1.ReadValueRequest) (*connect.ServerStreamForClient[v1.ReadValueResponse], error)
 	// Work is a worker's connection. The worker opens or resumes a session, receives assignments and
 	// sends reports.
-	Work(context.Context) *connect.BidiStreamForClient[v1.WorkRequest, v1.WorkResponse]
+	Work(context.Context) (*connect.BidiStreamForClientSimple[v1.WorkRequest, v1.WorkResponse], error)
 	// PollWork, SendWork and PollJobs do what the Work and AwaitJobs streams do, for networks that
 	// only pass complete requests. PollWork opens or resumes a session and waits for assignments.
 	// It returns every lease that the worker does not hold yet, so a lost response loses nothing.
 	// A session has one poll at a time.
-	PollWork(context.Context, *connect.Request[v1.PollWorkRequest]) (*connect.Response[v1.WorkResponse], error)
+	PollWork(context.Context, *v1.PollWorkRequest) (*v1.WorkResponse, error)
 	// SendWork delivers a session's reports and heartbeat, and responds with their acknowledgments.
-	SendWork(context.Context, *connect.Request[v1.SendWorkRequest]) (*connect.Response[v1.WorkResponse], error)
+	SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error)
 	// PollJobs waits until at least one of the given jobs has finished, and returns those that have.
-	PollJobs(context.Context, *connect.Request[v1.PollJobsRequest]) (*connect.Response[v1.AwaitJobsResponse], error)
-	ListWorkers(context.Context, *connect.Request[v1.ListWorkersRequest]) (*connect.Response[v1.ListWorkersResponse], error)
-	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
-	ClusterStatus(context.Context, *connect.Request[v1.ClusterStatusRequest]) (*connect.Response[v1.ClusterStatusResponse], error)
-	AddNode(context.Context, *connect.Request[v1.AddNodeRequest]) (*connect.Response[v1.AddNodeResponse], error)
-	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
+	PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error)
+	ListWorkers(context.Context, *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error)
+	ListQueues(context.Context, *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error)
+	ClusterStatus(context.Context, *v1.ClusterStatusRequest) (*v1.ClusterStatusResponse, error)
+	AddNode(context.Context, *v1.AddNodeRequest) (*v1.AddNodeResponse, error)
+	RemoveNode(context.Context, *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error)
 	// TransferLeadership makes another voter the leader.
-	TransferLeadership(context.Context, *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error)
+	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error)
 	// FinishUpgrade raises the cluster version to the newest that the nodes support, which enables
 	// its features. It cannot be reversed.
-	FinishUpgrade(context.Context, *connect.Request[v1.FinishUpgradeRequest]) (*connect.Response[v1.FinishUpgradeResponse], error)
+	FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error)
 	// HashState writes a marker to the log, at which every replica computes its state hash. It
 	// returns the hash of the responding node.
-	HashState(context.Context, *connect.Request[v1.HashStateRequest]) (*connect.Response[v1.HashStateResponse], error)
+	HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error)
 	// NodeHash returns the responding node's state hash at the index of such a marker.
-	NodeHash(context.Context, *connect.Request[v1.NodeHashRequest]) (*connect.Response[v1.NodeHashResponse], error)
+	NodeHash(context.Context, *v1.NodeHashRequest) (*v1.NodeHashResponse, error)
 	// Queues, partitions and limits (queues.proto).
-	GetQueue(context.Context, *connect.Request[v1.GetQueueRequest]) (*connect.Response[v1.GetQueueResponse], error)
-	SetQueue(context.Context, *connect.Request[v1.SetQueueRequest]) (*connect.Response[v1.SetQueueResponse], error)
+	GetQueue(context.Context, *v1.GetQueueRequest) (*v1.GetQueueResponse, error)
+	SetQueue(context.Context, *v1.SetQueueRequest) (*v1.SetQueueResponse, error)
 	// PauseQueue stops dispatching a queue's tasks. Running tasks continue.
-	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
-	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
+	PauseQueue(context.Context, *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error)
+	ResumeQueue(context.Context, *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error)
 	// DrainQueue makes a queue reject new jobs. Waiting jobs still run.
-	DrainQueue(context.Context, *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error)
-	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
+	DrainQueue(context.Context, *v1.DrainQueueRequest) (*v1.DrainQueueResponse, error)
+	UndrainQueue(context.Context, *v1.UndrainQueueRequest) (*v1.UndrainQueueResponse, error)
 	// PurgeQueue cancels the jobs that are currently waiting in a queue, even half-finished ones.
-	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
+	PurgeQueue(context.Context, *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error)
 	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
-	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
-	ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error)
+	DeleteQueue(context.Context, *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error)
+	ListLimits(context.Context, *v1.ListLimitsRequest) (*v1.ListLimitsResponse, error)
 	// SetLimit creates a rate or concurrency limit, or updates the limit with the same identity. It
 	// takes effect immediately.
-	SetLimit(context.Context, *connect.Request[v1.SetLimitRequest]) (*connect.Response[v1.SetLimitResponse], error)
-	DeleteLimit(context.Context, *connect.Request[v1.DeleteLimitRequest]) (*connect.Response[v1.DeleteLimitResponse], error)
+	SetLimit(context.Context, *v1.SetLimitRequest) (*v1.SetLimitResponse, error)
+	DeleteLimit(context.Context, *v1.DeleteLimitRequest) (*v1.DeleteLimitResponse, error)
 	// SetBudget sets the cluster-wide admission limit (backpressure).
-	SetBudget(context.Context, *connect.Request[v1.SetBudgetRequest]) (*connect.Response[v1.SetBudgetResponse], error)
-	GetBudget(context.Context, *connect.Request[v1.GetBudgetRequest]) (*connect.Response[v1.GetBudgetResponse], error)
+	SetBudget(context.Context, *v1.SetBudgetRequest) (*v1.SetBudgetResponse, error)
+	GetBudget(context.Context, *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error)
 	// SetSchedule creates a schedule, or updates the one with the same name.
-	SetSchedule(context.Context, *connect.Request[v1.SetScheduleRequest]) (*connect.Response[v1.SetScheduleResponse], error)
-	DeleteSchedule(context.Context, *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error)
+	SetSchedule(context.Context, *v1.SetScheduleRequest) (*v1.SetScheduleResponse, error)
+	DeleteSchedule(context.Context, *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error)
 	// PauseSchedule suspends a schedule. Runs that fall into the pause do not count as missed.
-	PauseSchedule(context.Context, *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error)
-	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
+	PauseSchedule(context.Context, *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error)
+	ResumeSchedule(context.Context, *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error)
 	// TriggerSchedule starts a schedule's job now, regardless of its times, pause and overlap policy.
-	TriggerSchedule(context.Context, *connect.Request[v1.TriggerScheduleRequest]) (*connect.Response[v1.TriggerScheduleResponse], error)
+	TriggerSchedule(context.Context, *v1.TriggerScheduleRequest) (*v1.TriggerScheduleResponse, error)
 	// BackfillSchedule creates the jobs of past runs, at most 1,000 per call, and returns where to
 	// continue.
-	BackfillSchedule(context.Context, *connect.Request[v1.BackfillScheduleRequest]) (*connect.Response[v1.BackfillScheduleResponse], error)
+	BackfillSchedule(context.Context, *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error)
 	// PreviewSchedule lists the next run times of a schedule, which need not be stored.
-	PreviewSchedule(context.Context, *connect.Request[v1.PreviewScheduleRequest]) (*connect.Response[v1.PreviewScheduleResponse], error)
-	GetSchedule(context.Context, *connect.Request[v1.GetScheduleRequest]) (*connect.Response[v1.GetScheduleResponse], error)
+	PreviewSchedule(context.Context, *v1.PreviewScheduleRequest) (*v1.PreviewScheduleResponse, error)
+	GetSchedule(context.Context, *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error)
 	// ListSchedules lists schedules by name, a page at a time.
-	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
+	ListSchedules(context.Context, *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error)
 	// ListAttempts lists the failed, successful and running attempts of a job's tasks.
-	ListAttempts(context.Context, *connect.Request[v1.ListAttemptsRequest]) (*connect.Response[v1.ListAttemptsResponse], error)
+	ListAttempts(context.Context, *v1.ListAttemptsRequest) (*v1.ListAttemptsResponse, error)
 	// ListDead lists the dead-letter queue (jobs in FAILURE), newest first, a page at a time.
-	ListDead(context.Context, *connect.Request[v1.ListDeadRequest]) (*connect.Response[v1.ListDeadResponse], error)
+	ListDead(context.Context, *v1.ListDeadRequest) (*v1.ListDeadResponse, error)
 	// ListDeadGroups groups the dead-letter queue by error.
-	ListDeadGroups(context.Context, *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error)
+	ListDeadGroups(context.Context, *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error)
 	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
-	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
+	StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error)
 	// StopRedrive stops a redrive or a bulk operation.
-	StopRedrive(context.Context, *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error)
-	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
+	StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error)
+	ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error)
 	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
 	// and at a limited rate. From cluster version 8.
-	StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error)
+	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
 	// PreviewBulk counts the jobs that StartBulk would select, and changes nothing.
-	PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error)
+	PreviewBulk(context.Context, *v1.PreviewBulkRequest) (*v1.PreviewBulkResponse, error)
 	// ListBulks lists bulk operations with their progress, oldest first.
-	ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error)
+	ListBulks(context.Context, *v1.ListBulksRequest) (*v1.ListBulksResponse, error)
 	// DiscardJob permanently deletes a dead job.
-	DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error)
+	DiscardJob(context.Context, *v1.DiscardJobRequest) (*v1.DiscardJobResponse, error)
 	// Unique jobs and batches (batches.proto).
-	CreateBatch(context.Context, *connect.Request[v1.CreateBatchRequest]) (*connect.Response[v1.CreateBatchResponse], error)
+	CreateBatch(context.Context, *v1.CreateBatchRequest) (*v1.CreateBatchResponse, error)
 	// CloseBatch stops clients from adding jobs to a batch. The batch completes when its last job has
 	// finished.
-	CloseBatch(context.Context, *connect.Request[v1.CloseBatchRequest]) (*connect.Response[v1.CloseBatchResponse], error)
-	ReopenBatch(context.Context, *connect.Request[v1.ReopenBatchRequest]) (*connect.Response[v1.ReopenBatchResponse], error)
+	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
+	ReopenBatch(context.Context, *v1.ReopenBatchRequest) (*v1.ReopenBatchResponse, error)
 	// CancelBatch cancels a batch's unfinished jobs, incrementally.
-	CancelBatch(context.Context, *connect.Request[v1.CancelBatchRequest]) (*connect.Response[v1.CancelBatchResponse], error)
-	PurgeBatch(context.Context, *connect.Request[v1.PurgeBatchRequest]) (*connect.Response[v1.PurgeBatchResponse], error)
-	GetBatch(context.Context, *connect.Request[v1.GetBatchRequest]) (*connect.Response[v1.GetBatchResponse], error)
+	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
+	PurgeBatch(context.Context, *v1.PurgeBatchRequest) (*v1.PurgeBatchResponse, error)
+	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)
 	// ListBatches lists batches, newest first, a page at a time.
-	ListBatches(context.Context, *connect.Request[v1.ListBatchesRequest]) (*connect.Response[v1.ListBatchesResponse], error)
-	ListBatchJobs(context.Context, *connect.Request[v1.ListBatchJobsRequest]) (*connect.Response[v1.ListBatchJobsResponse], error)
+	ListBatches(context.Context, *v1.ListBatchesRequest) (*v1.ListBatchesResponse, error)
+	ListBatchJobs(context.Context, *v1.ListBatchJobsRequest) (*v1.ListBatchJobsResponse, error)
 	// SetWebhook creates or updates a webhook source (inbound) or endpoint (outbound).
-	SetWebhook(context.Context, *connect.Request[v1.SetWebhookRequest]) (*connect.Response[v1.SetWebhookResponse], error)
+	SetWebhook(context.Context, *v1.SetWebhookRequest) (*v1.SetWebhookResponse, error)
 	// ChangeWebhook pauses, resumes, tests or deletes a source or endpoint.
-	ChangeWebhook(context.Context, *connect.Request[v1.ChangeWebhookRequest]) (*connect.Response[v1.ChangeWebhookResponse], error)
-	ListWebhooks(context.Context, *connect.Request[v1.ListWebhooksRequest]) (*connect.Response[v1.ListWebhooksResponse], error)
+	ChangeWebhook(context.Context, *v1.ChangeWebhookRequest) (*v1.ChangeWebhookResponse, error)
+	ListWebhooks(context.Context, *v1.ListWebhooksRequest) (*v1.ListWebhooksResponse, error)
 	// ListDeliveries lists an endpoint's deliveries, newest first, a page at a time.
-	ListDeliveries(context.Context, *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error)
+	ListDeliveries(context.Context, *v1.ListDeliveriesRequest) (*v1.ListDeliveriesResponse, error)
 	// ReplayDelivery repeats one delivery, or all failed deliveries of an endpoint.
-	ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error)
+	ReplayDelivery(context.Context, *v1.ReplayDeliveryRequest) (*v1.ReplayDeliveryResponse, error)
 	// RetryDeliveriesNow ends the backoff of an endpoint's pending deliveries. From cluster version 8.
-	RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error)
+	RetryDeliveriesNow(context.Context, *v1.RetryDeliveriesNowRequest) (*v1.RetryDeliveriesNowResponse, error)
 	// SaveTask stores a running task's checkpoint for its next attempt, and responds after commit.
-	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
+	SaveTask(context.Context, *v1.SaveTaskRequest) (*v1.SaveTaskResponse, error)
 	// TellJob lets a running task set its job's search attributes and publish a view (queryable
 	// state).
-	TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error)
+	TellJob(context.Context, *v1.TellJobRequest) (*v1.TellJobResponse, error)
 	// KnownJobs reports which of the given jobs exist in a namespace. It is for callers that keep
 	// files as long as their job exists.
-	KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error)
+	KnownJobs(context.Context, *v1.KnownJobsRequest) (*v1.KnownJobsResponse, error)
 	// ListShown returns the views that a job has published.
-	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
+	ListShown(context.Context, *v1.ListShownRequest) (*v1.ListShownResponse, error)
 	// ListSaved returns the checkpoints of an unfinished task.
-	ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error)
+	ListSaved(context.Context, *v1.ListSavedRequest) (*v1.ListSavedResponse, error)
 	// ListJournal returns what a durable function has recorded, oldest first, a page at a time.
-	ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error)
+	ListJournal(context.Context, *v1.ListJournalRequest) (*v1.ListJournalResponse, error)
 	// ListLogs returns the log lines of a job's tasks, oldest first, a page at a time. With wait_ms
 	// it waits for a line.
-	ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error)
+	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
 	// AppendStream lets a running task append values to the output streams of its job, or of its
 	// top-level job.
-	AppendStream(context.Context, *connect.Request[v1.AppendStreamRequest]) (*connect.Response[v1.AppendStreamResponse], error)
+	AppendStream(context.Context, *v1.AppendStreamRequest) (*v1.AppendStreamResponse, error)
 	// ReadStream returns the events of a job's output streams after a cursor, a page at a time. With
 	// wait_ms it is a long poll.
-	ReadStream(context.Context, *connect.Request[v1.ReadStreamRequest]) (*connect.Response[v1.ReadStreamResponse], error)
+	ReadStream(context.Context, *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error)
 	// ExplainTask reports what an unfinished task or job is waiting for, and until when. A node
 	// without a leader responds from its own state and marks the response as stale.
-	ExplainTask(context.Context, *connect.Request[v1.ExplainTaskRequest]) (*connect.Response[v1.ExplainTaskResponse], error)
+	ExplainTask(context.Context, *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error)
 	// CreateToken creates an API token. The first token turns on authentication for the whole
 	// cluster, and must be an admin token that does not expire.
-	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
-	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
+	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
+	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
 	// DeleteToken revokes a token. Streams that were opened with it end within seconds.
-	DeleteToken(context.Context, *connect.Request[v1.DeleteTokenRequest]) (*connect.Response[v1.DeleteTokenResponse], error)
+	DeleteToken(context.Context, *v1.DeleteTokenRequest) (*v1.DeleteTokenResponse, error)
 	// ListAudit lists the audit log, newest first, a page at a time.
-	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
+	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
 	// SetNamespace sets a namespace's quota.
-	SetNamespace(context.Context, *connect.Request[v1.SetNamespaceRequest]) (*connect.Response[v1.SetNamespaceResponse], error)
-	GetNamespace(context.Context, *connect.Request[v1.GetNamespaceRequest]) (*connect.Response[v1.GetNamespaceResponse], error)
+	SetNamespace(context.Context, *v1.SetNamespaceRequest) (*v1.SetNamespaceResponse, error)
+	GetNamespace(context.Context, *v1.GetNamespaceRequest) (*v1.GetNamespaceResponse, error)
 	// ListNamespaces lists the namespaces that have jobs, workers or a quota, by name.
-	ListNamespaces(context.Context, *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error)
+	ListNamespaces(context.Context, *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error)
 	// DeleteNamespace deletes a namespace and everything in it, in the background.
-	DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error)
+	DeleteNamespace(context.Context, *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error)
 	// PurgeReplies deletes the stored replies to a namespace's requests, one page for each call.
-	PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error)
+	PurgeReplies(context.Context, *v1.PurgeRepliesRequest) (*v1.PurgeRepliesResponse, error)
 }
 
 // NewFanfoldClient constructs a client for the fanfold.v1.Fanfold service. By default, it uses the
@@ -1342,669 +1342,1109 @@ type fanfoldClient struct {
 }
 
 // SubmitJobs calls fanfold.v1.Fanfold.SubmitJobs.
-func (c *fanfoldClient) SubmitJobs(ctx context.Context, req *connect.Request[v1.SubmitJobsRequest]) (*connect.Response[v1.SubmitJobsResponse], error) {
-	return c.submitJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) SubmitJobs(ctx context.Context, req *v1.SubmitJobsRequest) (*v1.SubmitJobsResponse, error) {
+	response, err := c.submitJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SubmitStream calls fanfold.v1.Fanfold.SubmitStream.
-func (c *fanfoldClient) SubmitStream(ctx context.Context) *connect.BidiStreamForClient[v1.SubmitJobsRequest, v1.SubmitJobsResponse] {
-	return c.submitStream.CallBidiStream(ctx)
+func (c *fanfoldClient) SubmitStream(ctx context.Context) (*connect.BidiStreamForClientSimple[v1.SubmitJobsRequest, v1.SubmitJobsResponse], error) {
+	return c.submitStream.CallBidiStreamSimple(ctx)
 }
 
 // AwaitJobs calls fanfold.v1.Fanfold.AwaitJobs.
-func (c *fanfoldClient) AwaitJobs(ctx context.Context) *connect.BidiStreamForClient[v1.AwaitJobsRequest, v1.AwaitJobsResponse] {
-	return c.awaitJobs.CallBidiStream(ctx)
+func (c *fanfoldClient) AwaitJobs(ctx context.Context) (*connect.BidiStreamForClientSimple[v1.AwaitJobsRequest, v1.AwaitJobsResponse], error) {
+	return c.awaitJobs.CallBidiStreamSimple(ctx)
 }
 
 // GetJob calls fanfold.v1.Fanfold.GetJob.
-func (c *fanfoldClient) GetJob(ctx context.Context, req *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error) {
-	return c.getJob.CallUnary(ctx, req)
+func (c *fanfoldClient) GetJob(ctx context.Context, req *v1.GetJobRequest) (*v1.GetJobResponse, error) {
+	response, err := c.getJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // FindJob calls fanfold.v1.Fanfold.FindJob.
-func (c *fanfoldClient) FindJob(ctx context.Context, req *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error) {
-	return c.findJob.CallUnary(ctx, req)
+func (c *fanfoldClient) FindJob(ctx context.Context, req *v1.FindJobRequest) (*v1.FindJobResponse, error) {
+	response, err := c.findJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListJobs calls fanfold.v1.Fanfold.ListJobs.
-func (c *fanfoldClient) ListJobs(ctx context.Context, req *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error) {
-	return c.listJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) ListJobs(ctx context.Context, req *v1.ListJobsRequest) (*v1.ListJobsResponse, error) {
+	response, err := c.listJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CountJobs calls fanfold.v1.Fanfold.CountJobs.
-func (c *fanfoldClient) CountJobs(ctx context.Context, req *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error) {
-	return c.countJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) CountJobs(ctx context.Context, req *v1.CountJobsRequest) (*v1.CountJobsResponse, error) {
+	response, err := c.countJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListRetries calls fanfold.v1.Fanfold.ListRetries.
-func (c *fanfoldClient) ListRetries(ctx context.Context, req *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error) {
-	return c.listRetries.CallUnary(ctx, req)
+func (c *fanfoldClient) ListRetries(ctx context.Context, req *v1.ListRetriesRequest) (*v1.ListRetriesResponse, error) {
+	response, err := c.listRetries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetHistory calls fanfold.v1.Fanfold.GetHistory.
-func (c *fanfoldClient) GetHistory(ctx context.Context, req *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
-	return c.getHistory.CallUnary(ctx, req)
+func (c *fanfoldClient) GetHistory(ctx context.Context, req *v1.GetHistoryRequest) (*v1.GetHistoryResponse, error) {
+	response, err := c.getHistory.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListProblems calls fanfold.v1.Fanfold.ListProblems.
-func (c *fanfoldClient) ListProblems(ctx context.Context, req *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error) {
-	return c.listProblems.CallUnary(ctx, req)
+func (c *fanfoldClient) ListProblems(ctx context.Context, req *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error) {
+	response, err := c.listProblems.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListTasks calls fanfold.v1.Fanfold.ListTasks.
-func (c *fanfoldClient) ListTasks(ctx context.Context, req *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error) {
-	return c.listTasks.CallUnary(ctx, req)
+func (c *fanfoldClient) ListTasks(ctx context.Context, req *v1.ListTasksRequest) (*v1.ListTasksResponse, error) {
+	response, err := c.listTasks.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // WatchJob calls fanfold.v1.Fanfold.WatchJob.
-func (c *fanfoldClient) WatchJob(ctx context.Context, req *connect.Request[v1.WatchJobRequest]) (*connect.ServerStreamForClient[v1.WatchJobResponse], error) {
-	return c.watchJob.CallServerStream(ctx, req)
+func (c *fanfoldClient) WatchJob(ctx context.Context, req *v1.WatchJobRequest) (*connect.ServerStreamForClient[v1.WatchJobResponse], error) {
+	return c.watchJob.CallServerStream(ctx, connect.NewRequest(req))
 }
 
 // CancelJob calls fanfold.v1.Fanfold.CancelJob.
-func (c *fanfoldClient) CancelJob(ctx context.Context, req *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error) {
-	return c.cancelJob.CallUnary(ctx, req)
+func (c *fanfoldClient) CancelJob(ctx context.Context, req *v1.CancelJobRequest) (*v1.CancelJobResponse, error) {
+	response, err := c.cancelJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryJob calls fanfold.v1.Fanfold.RetryJob.
-func (c *fanfoldClient) RetryJob(ctx context.Context, req *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error) {
-	return c.retryJob.CallUnary(ctx, req)
+func (c *fanfoldClient) RetryJob(ctx context.Context, req *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
+	response, err := c.retryJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryJobWithInput calls fanfold.v1.Fanfold.RetryJobWithInput.
-func (c *fanfoldClient) RetryJobWithInput(ctx context.Context, req *connect.Request[v1.RetryJobWithInputRequest]) (*connect.Response[v1.RetryJobResponse], error) {
-	return c.retryJobWithInput.CallUnary(ctx, req)
+func (c *fanfoldClient) RetryJobWithInput(ctx context.Context, req *v1.RetryJobWithInputRequest) (*v1.RetryJobResponse, error) {
+	response, err := c.retryJobWithInput.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryNow calls fanfold.v1.Fanfold.RetryNow.
-func (c *fanfoldClient) RetryNow(ctx context.Context, req *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error) {
-	return c.retryNow.CallUnary(ctx, req)
+func (c *fanfoldClient) RetryNow(ctx context.Context, req *v1.RetryNowRequest) (*v1.RetryNowResponse, error) {
+	response, err := c.retryNow.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StartJob calls fanfold.v1.Fanfold.StartJob.
-func (c *fanfoldClient) StartJob(ctx context.Context, req *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error) {
-	return c.startJob.CallUnary(ctx, req)
+func (c *fanfoldClient) StartJob(ctx context.Context, req *v1.StartJobRequest) (*v1.StartJobResponse, error) {
+	response, err := c.startJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseJob calls fanfold.v1.Fanfold.PauseJob.
-func (c *fanfoldClient) PauseJob(ctx context.Context, req *connect.Request[v1.PauseJobRequest]) (*connect.Response[v1.PauseJobResponse], error) {
-	return c.pauseJob.CallUnary(ctx, req)
+func (c *fanfoldClient) PauseJob(ctx context.Context, req *v1.PauseJobRequest) (*v1.PauseJobResponse, error) {
+	response, err := c.pauseJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeJob calls fanfold.v1.Fanfold.ResumeJob.
-func (c *fanfoldClient) ResumeJob(ctx context.Context, req *connect.Request[v1.ResumeJobRequest]) (*connect.Response[v1.ResumeJobResponse], error) {
-	return c.resumeJob.CallUnary(ctx, req)
+func (c *fanfoldClient) ResumeJob(ctx context.Context, req *v1.ResumeJobRequest) (*v1.ResumeJobResponse, error) {
+	response, err := c.resumeJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ChangeInput calls fanfold.v1.Fanfold.ChangeInput.
-func (c *fanfoldClient) ChangeInput(ctx context.Context, req *connect.Request[v1.ChangeInputRequest]) (*connect.Response[v1.ChangeInputResponse], error) {
-	return c.changeInput.CallUnary(ctx, req)
+func (c *fanfoldClient) ChangeInput(ctx context.Context, req *v1.ChangeInputRequest) (*v1.ChangeInputResponse, error) {
+	response, err := c.changeInput.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ForkJob calls fanfold.v1.Fanfold.ForkJob.
-func (c *fanfoldClient) ForkJob(ctx context.Context, req *connect.Request[v1.ForkJobRequest]) (*connect.Response[v1.ForkJobResponse], error) {
-	return c.forkJob.CallUnary(ctx, req)
+func (c *fanfoldClient) ForkJob(ctx context.Context, req *v1.ForkJobRequest) (*v1.ForkJobResponse, error) {
+	response, err := c.forkJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PreviewRerun calls fanfold.v1.Fanfold.PreviewRerun.
-func (c *fanfoldClient) PreviewRerun(ctx context.Context, req *connect.Request[v1.PreviewRerunRequest]) (*connect.Response[v1.PreviewRerunResponse], error) {
-	return c.previewRerun.CallUnary(ctx, req)
+func (c *fanfoldClient) PreviewRerun(ctx context.Context, req *v1.PreviewRerunRequest) (*v1.PreviewRerunResponse, error) {
+	response, err := c.previewRerun.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BindJob calls fanfold.v1.Fanfold.BindJob.
-func (c *fanfoldClient) BindJob(ctx context.Context, req *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error) {
-	return c.bindJob.CallUnary(ctx, req)
+func (c *fanfoldClient) BindJob(ctx context.Context, req *v1.BindJobRequest) (*v1.BindJobResponse, error) {
+	response, err := c.bindJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RollJobs calls fanfold.v1.Fanfold.RollJobs.
-func (c *fanfoldClient) RollJobs(ctx context.Context, req *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error) {
-	return c.rollJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) RollJobs(ctx context.Context, req *v1.RollJobsRequest) (*v1.RollJobsResponse, error) {
+	response, err := c.rollJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AnnounceWorkflows calls fanfold.v1.Fanfold.AnnounceWorkflows.
-func (c *fanfoldClient) AnnounceWorkflows(ctx context.Context, req *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error) {
-	return c.announceWorkflows.CallUnary(ctx, req)
+func (c *fanfoldClient) AnnounceWorkflows(ctx context.Context, req *v1.AnnounceWorkflowsRequest) (*v1.AnnounceWorkflowsResponse, error) {
+	response, err := c.announceWorkflows.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListWorkflows calls fanfold.v1.Fanfold.ListWorkflows.
-func (c *fanfoldClient) ListWorkflows(ctx context.Context, req *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error) {
-	return c.listWorkflows.CallUnary(ctx, req)
+func (c *fanfoldClient) ListWorkflows(ctx context.Context, req *v1.ListWorkflowsRequest) (*v1.ListWorkflowsResponse, error) {
+	response, err := c.listWorkflows.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetWorkflow calls fanfold.v1.Fanfold.GetWorkflow.
-func (c *fanfoldClient) GetWorkflow(ctx context.Context, req *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
-	return c.getWorkflow.CallUnary(ctx, req)
+func (c *fanfoldClient) GetWorkflow(ctx context.Context, req *v1.GetWorkflowRequest) (*v1.GetWorkflowResponse, error) {
+	response, err := c.getWorkflow.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DescribeSignal calls fanfold.v1.Fanfold.DescribeSignal.
-func (c *fanfoldClient) DescribeSignal(ctx context.Context, req *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error) {
-	return c.describeSignal.CallUnary(ctx, req)
+func (c *fanfoldClient) DescribeSignal(ctx context.Context, req *v1.DescribeSignalRequest) (*v1.DescribeSignalResponse, error) {
+	response, err := c.describeSignal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteWorkflow calls fanfold.v1.Fanfold.DeleteWorkflow.
-func (c *fanfoldClient) DeleteWorkflow(ctx context.Context, req *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error) {
-	return c.deleteWorkflow.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteWorkflow(ctx context.Context, req *v1.DeleteWorkflowRequest) (*v1.DeleteWorkflowResponse, error) {
+	response, err := c.deleteWorkflow.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListVersions calls fanfold.v1.Fanfold.ListVersions.
-func (c *fanfoldClient) ListVersions(ctx context.Context, req *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error) {
-	return c.listVersions.CallUnary(ctx, req)
+func (c *fanfoldClient) ListVersions(ctx context.Context, req *v1.ListVersionsRequest) (*v1.ListVersionsResponse, error) {
+	response, err := c.listVersions.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetMap calls fanfold.v1.Fanfold.SetMap.
-func (c *fanfoldClient) SetMap(ctx context.Context, req *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error) {
-	return c.setMap.CallUnary(ctx, req)
+func (c *fanfoldClient) SetMap(ctx context.Context, req *v1.SetMapRequest) (*v1.SetMapResponse, error) {
+	response, err := c.setMap.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SendSignal calls fanfold.v1.Fanfold.SendSignal.
-func (c *fanfoldClient) SendSignal(ctx context.Context, req *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error) {
-	return c.sendSignal.CallUnary(ctx, req)
+func (c *fanfoldClient) SendSignal(ctx context.Context, req *v1.SendSignalRequest) (*v1.SendSignalResponse, error) {
+	response, err := c.sendSignal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AwaitReply calls fanfold.v1.Fanfold.AwaitReply.
-func (c *fanfoldClient) AwaitReply(ctx context.Context, req *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error) {
-	return c.awaitReply.CallUnary(ctx, req)
+func (c *fanfoldClient) AwaitReply(ctx context.Context, req *v1.AwaitReplyRequest) (*v1.AwaitReplyResponse, error) {
+	response, err := c.awaitReply.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CreateLink calls fanfold.v1.Fanfold.CreateLink.
-func (c *fanfoldClient) CreateLink(ctx context.Context, req *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error) {
-	return c.createLink.CallUnary(ctx, req)
+func (c *fanfoldClient) CreateLink(ctx context.Context, req *v1.CreateLinkRequest) (*v1.CreateLinkResponse, error) {
+	response, err := c.createLink.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PurgeJob calls fanfold.v1.Fanfold.PurgeJob.
-func (c *fanfoldClient) PurgeJob(ctx context.Context, req *connect.Request[v1.PurgeJobRequest]) (*connect.Response[v1.PurgeJobResponse], error) {
-	return c.purgeJob.CallUnary(ctx, req)
+func (c *fanfoldClient) PurgeJob(ctx context.Context, req *v1.PurgeJobRequest) (*v1.PurgeJobResponse, error) {
+	response, err := c.purgeJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PutChunk calls fanfold.v1.Fanfold.PutChunk.
-func (c *fanfoldClient) PutChunk(ctx context.Context, req *connect.Request[v1.PutChunkRequest]) (*connect.Response[v1.PutChunkResponse], error) {
-	return c.putChunk.CallUnary(ctx, req)
+func (c *fanfoldClient) PutChunk(ctx context.Context, req *v1.PutChunkRequest) (*v1.PutChunkResponse, error) {
+	response, err := c.putChunk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReadValue calls fanfold.v1.Fanfold.ReadValue.
-func (c *fanfoldClient) ReadValue(ctx context.Context, req *connect.Request[v1.ReadValueRequest]) (*connect.ServerStreamForClient[v1.ReadValueResponse], error) {
-	return c.readValue.CallServerStream(ctx, req)
+func (c *fanfoldClient) ReadValue(ctx context.Context, req *v1.ReadValueRequest) (*connect.ServerStreamForClient[v1.ReadValueResponse], error) {
+	return c.readValue.CallServerStream(ctx, connect.NewRequest(req))
 }
 
 // Work calls fanfold.v1.Fanfold.Work.
-func (c *fanfoldClient) Work(ctx context.Context) *connect.BidiStreamForClient[v1.WorkRequest, v1.WorkResponse] {
-	return c.work.CallBidiStream(ctx)
+func (c *fanfoldClient) Work(ctx context.Context) (*connect.BidiStreamForClientSimple[v1.WorkRequest, v1.WorkResponse], error) {
+	return c.work.CallBidiStreamSimple(ctx)
 }
 
 // PollWork calls fanfold.v1.Fanfold.PollWork.
-func (c *fanfoldClient) PollWork(ctx context.Context, req *connect.Request[v1.PollWorkRequest]) (*connect.Response[v1.WorkResponse], error) {
-	return c.pollWork.CallUnary(ctx, req)
+func (c *fanfoldClient) PollWork(ctx context.Context, req *v1.PollWorkRequest) (*v1.WorkResponse, error) {
+	response, err := c.pollWork.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SendWork calls fanfold.v1.Fanfold.SendWork.
-func (c *fanfoldClient) SendWork(ctx context.Context, req *connect.Request[v1.SendWorkRequest]) (*connect.Response[v1.WorkResponse], error) {
-	return c.sendWork.CallUnary(ctx, req)
+func (c *fanfoldClient) SendWork(ctx context.Context, req *v1.SendWorkRequest) (*v1.WorkResponse, error) {
+	response, err := c.sendWork.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PollJobs calls fanfold.v1.Fanfold.PollJobs.
-func (c *fanfoldClient) PollJobs(ctx context.Context, req *connect.Request[v1.PollJobsRequest]) (*connect.Response[v1.AwaitJobsResponse], error) {
-	return c.pollJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) PollJobs(ctx context.Context, req *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error) {
+	response, err := c.pollJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListWorkers calls fanfold.v1.Fanfold.ListWorkers.
-func (c *fanfoldClient) ListWorkers(ctx context.Context, req *connect.Request[v1.ListWorkersRequest]) (*connect.Response[v1.ListWorkersResponse], error) {
-	return c.listWorkers.CallUnary(ctx, req)
+func (c *fanfoldClient) ListWorkers(ctx context.Context, req *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error) {
+	response, err := c.listWorkers.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListQueues calls fanfold.v1.Fanfold.ListQueues.
-func (c *fanfoldClient) ListQueues(ctx context.Context, req *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error) {
-	return c.listQueues.CallUnary(ctx, req)
+func (c *fanfoldClient) ListQueues(ctx context.Context, req *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error) {
+	response, err := c.listQueues.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ClusterStatus calls fanfold.v1.Fanfold.ClusterStatus.
-func (c *fanfoldClient) ClusterStatus(ctx context.Context, req *connect.Request[v1.ClusterStatusRequest]) (*connect.Response[v1.ClusterStatusResponse], error) {
-	return c.clusterStatus.CallUnary(ctx, req)
+func (c *fanfoldClient) ClusterStatus(ctx context.Context, req *v1.ClusterStatusRequest) (*v1.ClusterStatusResponse, error) {
+	response, err := c.clusterStatus.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AddNode calls fanfold.v1.Fanfold.AddNode.
-func (c *fanfoldClient) AddNode(ctx context.Context, req *connect.Request[v1.AddNodeRequest]) (*connect.Response[v1.AddNodeResponse], error) {
-	return c.addNode.CallUnary(ctx, req)
+func (c *fanfoldClient) AddNode(ctx context.Context, req *v1.AddNodeRequest) (*v1.AddNodeResponse, error) {
+	response, err := c.addNode.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RemoveNode calls fanfold.v1.Fanfold.RemoveNode.
-func (c *fanfoldClient) RemoveNode(ctx context.Context, req *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error) {
-	return c.removeNode.CallUnary(ctx, req)
+func (c *fanfoldClient) RemoveNode(ctx context.Context, req *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error) {
+	response, err := c.removeNode.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TransferLeadership calls fanfold.v1.Fanfold.TransferLeadership.
-func (c *fanfoldClient) TransferLeadership(ctx context.Context, req *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error) {
-	return c.transferLeadership.CallUnary(ctx, req)
+func (c *fanfoldClient) TransferLeadership(ctx context.Context, req *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error) {
+	response, err := c.transferLeadership.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // FinishUpgrade calls fanfold.v1.Fanfold.FinishUpgrade.
-func (c *fanfoldClient) FinishUpgrade(ctx context.Context, req *connect.Request[v1.FinishUpgradeRequest]) (*connect.Response[v1.FinishUpgradeResponse], error) {
-	return c.finishUpgrade.CallUnary(ctx, req)
+func (c *fanfoldClient) FinishUpgrade(ctx context.Context, req *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
+	response, err := c.finishUpgrade.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // HashState calls fanfold.v1.Fanfold.HashState.
-func (c *fanfoldClient) HashState(ctx context.Context, req *connect.Request[v1.HashStateRequest]) (*connect.Response[v1.HashStateResponse], error) {
-	return c.hashState.CallUnary(ctx, req)
+func (c *fanfoldClient) HashState(ctx context.Context, req *v1.HashStateRequest) (*v1.HashStateResponse, error) {
+	response, err := c.hashState.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // NodeHash calls fanfold.v1.Fanfold.NodeHash.
-func (c *fanfoldClient) NodeHash(ctx context.Context, req *connect.Request[v1.NodeHashRequest]) (*connect.Response[v1.NodeHashResponse], error) {
-	return c.nodeHash.CallUnary(ctx, req)
+func (c *fanfoldClient) NodeHash(ctx context.Context, req *v1.NodeHashRequest) (*v1.NodeHashResponse, error) {
+	response, err := c.nodeHash.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetQueue calls fanfold.v1.Fanfold.GetQueue.
-func (c *fanfoldClient) GetQueue(ctx context.Context, req *connect.Request[v1.GetQueueRequest]) (*connect.Response[v1.GetQueueResponse], error) {
-	return c.getQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) GetQueue(ctx context.Context, req *v1.GetQueueRequest) (*v1.GetQueueResponse, error) {
+	response, err := c.getQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetQueue calls fanfold.v1.Fanfold.SetQueue.
-func (c *fanfoldClient) SetQueue(ctx context.Context, req *connect.Request[v1.SetQueueRequest]) (*connect.Response[v1.SetQueueResponse], error) {
-	return c.setQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) SetQueue(ctx context.Context, req *v1.SetQueueRequest) (*v1.SetQueueResponse, error) {
+	response, err := c.setQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseQueue calls fanfold.v1.Fanfold.PauseQueue.
-func (c *fanfoldClient) PauseQueue(ctx context.Context, req *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error) {
-	return c.pauseQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) PauseQueue(ctx context.Context, req *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
+	response, err := c.pauseQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeQueue calls fanfold.v1.Fanfold.ResumeQueue.
-func (c *fanfoldClient) ResumeQueue(ctx context.Context, req *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error) {
-	return c.resumeQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) ResumeQueue(ctx context.Context, req *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
+	response, err := c.resumeQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DrainQueue calls fanfold.v1.Fanfold.DrainQueue.
-func (c *fanfoldClient) DrainQueue(ctx context.Context, req *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error) {
-	return c.drainQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) DrainQueue(ctx context.Context, req *v1.DrainQueueRequest) (*v1.DrainQueueResponse, error) {
+	response, err := c.drainQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // UndrainQueue calls fanfold.v1.Fanfold.UndrainQueue.
-func (c *fanfoldClient) UndrainQueue(ctx context.Context, req *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error) {
-	return c.undrainQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) UndrainQueue(ctx context.Context, req *v1.UndrainQueueRequest) (*v1.UndrainQueueResponse, error) {
+	response, err := c.undrainQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PurgeQueue calls fanfold.v1.Fanfold.PurgeQueue.
-func (c *fanfoldClient) PurgeQueue(ctx context.Context, req *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error) {
-	return c.purgeQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) PurgeQueue(ctx context.Context, req *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
+	response, err := c.purgeQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteQueue calls fanfold.v1.Fanfold.DeleteQueue.
-func (c *fanfoldClient) DeleteQueue(ctx context.Context, req *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error) {
-	return c.deleteQueue.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteQueue(ctx context.Context, req *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error) {
+	response, err := c.deleteQueue.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListLimits calls fanfold.v1.Fanfold.ListLimits.
-func (c *fanfoldClient) ListLimits(ctx context.Context, req *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error) {
-	return c.listLimits.CallUnary(ctx, req)
+func (c *fanfoldClient) ListLimits(ctx context.Context, req *v1.ListLimitsRequest) (*v1.ListLimitsResponse, error) {
+	response, err := c.listLimits.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetLimit calls fanfold.v1.Fanfold.SetLimit.
-func (c *fanfoldClient) SetLimit(ctx context.Context, req *connect.Request[v1.SetLimitRequest]) (*connect.Response[v1.SetLimitResponse], error) {
-	return c.setLimit.CallUnary(ctx, req)
+func (c *fanfoldClient) SetLimit(ctx context.Context, req *v1.SetLimitRequest) (*v1.SetLimitResponse, error) {
+	response, err := c.setLimit.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteLimit calls fanfold.v1.Fanfold.DeleteLimit.
-func (c *fanfoldClient) DeleteLimit(ctx context.Context, req *connect.Request[v1.DeleteLimitRequest]) (*connect.Response[v1.DeleteLimitResponse], error) {
-	return c.deleteLimit.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteLimit(ctx context.Context, req *v1.DeleteLimitRequest) (*v1.DeleteLimitResponse, error) {
+	response, err := c.deleteLimit.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetBudget calls fanfold.v1.Fanfold.SetBudget.
-func (c *fanfoldClient) SetBudget(ctx context.Context, req *connect.Request[v1.SetBudgetRequest]) (*connect.Response[v1.SetBudgetResponse], error) {
-	return c.setBudget.CallUnary(ctx, req)
+func (c *fanfoldClient) SetBudget(ctx context.Context, req *v1.SetBudgetRequest) (*v1.SetBudgetResponse, error) {
+	response, err := c.setBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetBudget calls fanfold.v1.Fanfold.GetBudget.
-func (c *fanfoldClient) GetBudget(ctx context.Context, req *connect.Request[v1.GetBudgetRequest]) (*connect.Response[v1.GetBudgetResponse], error) {
-	return c.getBudget.CallUnary(ctx, req)
+func (c *fanfoldClient) GetBudget(ctx context.Context, req *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error) {
+	response, err := c.getBudget.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetSchedule calls fanfold.v1.Fanfold.SetSchedule.
-func (c *fanfoldClient) SetSchedule(ctx context.Context, req *connect.Request[v1.SetScheduleRequest]) (*connect.Response[v1.SetScheduleResponse], error) {
-	return c.setSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) SetSchedule(ctx context.Context, req *v1.SetScheduleRequest) (*v1.SetScheduleResponse, error) {
+	response, err := c.setSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteSchedule calls fanfold.v1.Fanfold.DeleteSchedule.
-func (c *fanfoldClient) DeleteSchedule(ctx context.Context, req *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error) {
-	return c.deleteSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteSchedule(ctx context.Context, req *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
+	response, err := c.deleteSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PauseSchedule calls fanfold.v1.Fanfold.PauseSchedule.
-func (c *fanfoldClient) PauseSchedule(ctx context.Context, req *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error) {
-	return c.pauseSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) PauseSchedule(ctx context.Context, req *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
+	response, err := c.pauseSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ResumeSchedule calls fanfold.v1.Fanfold.ResumeSchedule.
-func (c *fanfoldClient) ResumeSchedule(ctx context.Context, req *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error) {
-	return c.resumeSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) ResumeSchedule(ctx context.Context, req *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
+	response, err := c.resumeSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TriggerSchedule calls fanfold.v1.Fanfold.TriggerSchedule.
-func (c *fanfoldClient) TriggerSchedule(ctx context.Context, req *connect.Request[v1.TriggerScheduleRequest]) (*connect.Response[v1.TriggerScheduleResponse], error) {
-	return c.triggerSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) TriggerSchedule(ctx context.Context, req *v1.TriggerScheduleRequest) (*v1.TriggerScheduleResponse, error) {
+	response, err := c.triggerSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // BackfillSchedule calls fanfold.v1.Fanfold.BackfillSchedule.
-func (c *fanfoldClient) BackfillSchedule(ctx context.Context, req *connect.Request[v1.BackfillScheduleRequest]) (*connect.Response[v1.BackfillScheduleResponse], error) {
-	return c.backfillSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) BackfillSchedule(ctx context.Context, req *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error) {
+	response, err := c.backfillSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PreviewSchedule calls fanfold.v1.Fanfold.PreviewSchedule.
-func (c *fanfoldClient) PreviewSchedule(ctx context.Context, req *connect.Request[v1.PreviewScheduleRequest]) (*connect.Response[v1.PreviewScheduleResponse], error) {
-	return c.previewSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) PreviewSchedule(ctx context.Context, req *v1.PreviewScheduleRequest) (*v1.PreviewScheduleResponse, error) {
+	response, err := c.previewSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetSchedule calls fanfold.v1.Fanfold.GetSchedule.
-func (c *fanfoldClient) GetSchedule(ctx context.Context, req *connect.Request[v1.GetScheduleRequest]) (*connect.Response[v1.GetScheduleResponse], error) {
-	return c.getSchedule.CallUnary(ctx, req)
+func (c *fanfoldClient) GetSchedule(ctx context.Context, req *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
+	response, err := c.getSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListSchedules calls fanfold.v1.Fanfold.ListSchedules.
-func (c *fanfoldClient) ListSchedules(ctx context.Context, req *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error) {
-	return c.listSchedules.CallUnary(ctx, req)
+func (c *fanfoldClient) ListSchedules(ctx context.Context, req *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
+	response, err := c.listSchedules.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListAttempts calls fanfold.v1.Fanfold.ListAttempts.
-func (c *fanfoldClient) ListAttempts(ctx context.Context, req *connect.Request[v1.ListAttemptsRequest]) (*connect.Response[v1.ListAttemptsResponse], error) {
-	return c.listAttempts.CallUnary(ctx, req)
+func (c *fanfoldClient) ListAttempts(ctx context.Context, req *v1.ListAttemptsRequest) (*v1.ListAttemptsResponse, error) {
+	response, err := c.listAttempts.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListDead calls fanfold.v1.Fanfold.ListDead.
-func (c *fanfoldClient) ListDead(ctx context.Context, req *connect.Request[v1.ListDeadRequest]) (*connect.Response[v1.ListDeadResponse], error) {
-	return c.listDead.CallUnary(ctx, req)
+func (c *fanfoldClient) ListDead(ctx context.Context, req *v1.ListDeadRequest) (*v1.ListDeadResponse, error) {
+	response, err := c.listDead.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListDeadGroups calls fanfold.v1.Fanfold.ListDeadGroups.
-func (c *fanfoldClient) ListDeadGroups(ctx context.Context, req *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error) {
-	return c.listDeadGroups.CallUnary(ctx, req)
+func (c *fanfoldClient) ListDeadGroups(ctx context.Context, req *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error) {
+	response, err := c.listDeadGroups.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StartRedrive calls fanfold.v1.Fanfold.StartRedrive.
-func (c *fanfoldClient) StartRedrive(ctx context.Context, req *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error) {
-	return c.startRedrive.CallUnary(ctx, req)
+func (c *fanfoldClient) StartRedrive(ctx context.Context, req *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error) {
+	response, err := c.startRedrive.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StopRedrive calls fanfold.v1.Fanfold.StopRedrive.
-func (c *fanfoldClient) StopRedrive(ctx context.Context, req *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error) {
-	return c.stopRedrive.CallUnary(ctx, req)
+func (c *fanfoldClient) StopRedrive(ctx context.Context, req *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error) {
+	response, err := c.stopRedrive.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListRedrives calls fanfold.v1.Fanfold.ListRedrives.
-func (c *fanfoldClient) ListRedrives(ctx context.Context, req *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error) {
-	return c.listRedrives.CallUnary(ctx, req)
+func (c *fanfoldClient) ListRedrives(ctx context.Context, req *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error) {
+	response, err := c.listRedrives.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // StartBulk calls fanfold.v1.Fanfold.StartBulk.
-func (c *fanfoldClient) StartBulk(ctx context.Context, req *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error) {
-	return c.startBulk.CallUnary(ctx, req)
+func (c *fanfoldClient) StartBulk(ctx context.Context, req *v1.StartBulkRequest) (*v1.StartBulkResponse, error) {
+	response, err := c.startBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PreviewBulk calls fanfold.v1.Fanfold.PreviewBulk.
-func (c *fanfoldClient) PreviewBulk(ctx context.Context, req *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error) {
-	return c.previewBulk.CallUnary(ctx, req)
+func (c *fanfoldClient) PreviewBulk(ctx context.Context, req *v1.PreviewBulkRequest) (*v1.PreviewBulkResponse, error) {
+	response, err := c.previewBulk.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBulks calls fanfold.v1.Fanfold.ListBulks.
-func (c *fanfoldClient) ListBulks(ctx context.Context, req *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error) {
-	return c.listBulks.CallUnary(ctx, req)
+func (c *fanfoldClient) ListBulks(ctx context.Context, req *v1.ListBulksRequest) (*v1.ListBulksResponse, error) {
+	response, err := c.listBulks.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DiscardJob calls fanfold.v1.Fanfold.DiscardJob.
-func (c *fanfoldClient) DiscardJob(ctx context.Context, req *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error) {
-	return c.discardJob.CallUnary(ctx, req)
+func (c *fanfoldClient) DiscardJob(ctx context.Context, req *v1.DiscardJobRequest) (*v1.DiscardJobResponse, error) {
+	response, err := c.discardJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CreateBatch calls fanfold.v1.Fanfold.CreateBatch.
-func (c *fanfoldClient) CreateBatch(ctx context.Context, req *connect.Request[v1.CreateBatchRequest]) (*connect.Response[v1.CreateBatchResponse], error) {
-	return c.createBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) CreateBatch(ctx context.Context, req *v1.CreateBatchRequest) (*v1.CreateBatchResponse, error) {
+	response, err := c.createBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CloseBatch calls fanfold.v1.Fanfold.CloseBatch.
-func (c *fanfoldClient) CloseBatch(ctx context.Context, req *connect.Request[v1.CloseBatchRequest]) (*connect.Response[v1.CloseBatchResponse], error) {
-	return c.closeBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
+	response, err := c.closeBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReopenBatch calls fanfold.v1.Fanfold.ReopenBatch.
-func (c *fanfoldClient) ReopenBatch(ctx context.Context, req *connect.Request[v1.ReopenBatchRequest]) (*connect.Response[v1.ReopenBatchResponse], error) {
-	return c.reopenBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) ReopenBatch(ctx context.Context, req *v1.ReopenBatchRequest) (*v1.ReopenBatchResponse, error) {
+	response, err := c.reopenBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CancelBatch calls fanfold.v1.Fanfold.CancelBatch.
-func (c *fanfoldClient) CancelBatch(ctx context.Context, req *connect.Request[v1.CancelBatchRequest]) (*connect.Response[v1.CancelBatchResponse], error) {
-	return c.cancelBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) CancelBatch(ctx context.Context, req *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error) {
+	response, err := c.cancelBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PurgeBatch calls fanfold.v1.Fanfold.PurgeBatch.
-func (c *fanfoldClient) PurgeBatch(ctx context.Context, req *connect.Request[v1.PurgeBatchRequest]) (*connect.Response[v1.PurgeBatchResponse], error) {
-	return c.purgeBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) PurgeBatch(ctx context.Context, req *v1.PurgeBatchRequest) (*v1.PurgeBatchResponse, error) {
+	response, err := c.purgeBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetBatch calls fanfold.v1.Fanfold.GetBatch.
-func (c *fanfoldClient) GetBatch(ctx context.Context, req *connect.Request[v1.GetBatchRequest]) (*connect.Response[v1.GetBatchResponse], error) {
-	return c.getBatch.CallUnary(ctx, req)
+func (c *fanfoldClient) GetBatch(ctx context.Context, req *v1.GetBatchRequest) (*v1.GetBatchResponse, error) {
+	response, err := c.getBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBatches calls fanfold.v1.Fanfold.ListBatches.
-func (c *fanfoldClient) ListBatches(ctx context.Context, req *connect.Request[v1.ListBatchesRequest]) (*connect.Response[v1.ListBatchesResponse], error) {
-	return c.listBatches.CallUnary(ctx, req)
+func (c *fanfoldClient) ListBatches(ctx context.Context, req *v1.ListBatchesRequest) (*v1.ListBatchesResponse, error) {
+	response, err := c.listBatches.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListBatchJobs calls fanfold.v1.Fanfold.ListBatchJobs.
-func (c *fanfoldClient) ListBatchJobs(ctx context.Context, req *connect.Request[v1.ListBatchJobsRequest]) (*connect.Response[v1.ListBatchJobsResponse], error) {
-	return c.listBatchJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) ListBatchJobs(ctx context.Context, req *v1.ListBatchJobsRequest) (*v1.ListBatchJobsResponse, error) {
+	response, err := c.listBatchJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetWebhook calls fanfold.v1.Fanfold.SetWebhook.
-func (c *fanfoldClient) SetWebhook(ctx context.Context, req *connect.Request[v1.SetWebhookRequest]) (*connect.Response[v1.SetWebhookResponse], error) {
-	return c.setWebhook.CallUnary(ctx, req)
+func (c *fanfoldClient) SetWebhook(ctx context.Context, req *v1.SetWebhookRequest) (*v1.SetWebhookResponse, error) {
+	response, err := c.setWebhook.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ChangeWebhook calls fanfold.v1.Fanfold.ChangeWebhook.
-func (c *fanfoldClient) ChangeWebhook(ctx context.Context, req *connect.Request[v1.ChangeWebhookRequest]) (*connect.Response[v1.ChangeWebhookResponse], error) {
-	return c.changeWebhook.CallUnary(ctx, req)
+func (c *fanfoldClient) ChangeWebhook(ctx context.Context, req *v1.ChangeWebhookRequest) (*v1.ChangeWebhookResponse, error) {
+	response, err := c.changeWebhook.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListWebhooks calls fanfold.v1.Fanfold.ListWebhooks.
-func (c *fanfoldClient) ListWebhooks(ctx context.Context, req *connect.Request[v1.ListWebhooksRequest]) (*connect.Response[v1.ListWebhooksResponse], error) {
-	return c.listWebhooks.CallUnary(ctx, req)
+func (c *fanfoldClient) ListWebhooks(ctx context.Context, req *v1.ListWebhooksRequest) (*v1.ListWebhooksResponse, error) {
+	response, err := c.listWebhooks.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListDeliveries calls fanfold.v1.Fanfold.ListDeliveries.
-func (c *fanfoldClient) ListDeliveries(ctx context.Context, req *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error) {
-	return c.listDeliveries.CallUnary(ctx, req)
+func (c *fanfoldClient) ListDeliveries(ctx context.Context, req *v1.ListDeliveriesRequest) (*v1.ListDeliveriesResponse, error) {
+	response, err := c.listDeliveries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReplayDelivery calls fanfold.v1.Fanfold.ReplayDelivery.
-func (c *fanfoldClient) ReplayDelivery(ctx context.Context, req *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error) {
-	return c.replayDelivery.CallUnary(ctx, req)
+func (c *fanfoldClient) ReplayDelivery(ctx context.Context, req *v1.ReplayDeliveryRequest) (*v1.ReplayDeliveryResponse, error) {
+	response, err := c.replayDelivery.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // RetryDeliveriesNow calls fanfold.v1.Fanfold.RetryDeliveriesNow.
-func (c *fanfoldClient) RetryDeliveriesNow(ctx context.Context, req *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error) {
-	return c.retryDeliveriesNow.CallUnary(ctx, req)
+func (c *fanfoldClient) RetryDeliveriesNow(ctx context.Context, req *v1.RetryDeliveriesNowRequest) (*v1.RetryDeliveriesNowResponse, error) {
+	response, err := c.retryDeliveriesNow.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SaveTask calls fanfold.v1.Fanfold.SaveTask.
-func (c *fanfoldClient) SaveTask(ctx context.Context, req *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error) {
-	return c.saveTask.CallUnary(ctx, req)
+func (c *fanfoldClient) SaveTask(ctx context.Context, req *v1.SaveTaskRequest) (*v1.SaveTaskResponse, error) {
+	response, err := c.saveTask.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // TellJob calls fanfold.v1.Fanfold.TellJob.
-func (c *fanfoldClient) TellJob(ctx context.Context, req *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error) {
-	return c.tellJob.CallUnary(ctx, req)
+func (c *fanfoldClient) TellJob(ctx context.Context, req *v1.TellJobRequest) (*v1.TellJobResponse, error) {
+	response, err := c.tellJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // KnownJobs calls fanfold.v1.Fanfold.KnownJobs.
-func (c *fanfoldClient) KnownJobs(ctx context.Context, req *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error) {
-	return c.knownJobs.CallUnary(ctx, req)
+func (c *fanfoldClient) KnownJobs(ctx context.Context, req *v1.KnownJobsRequest) (*v1.KnownJobsResponse, error) {
+	response, err := c.knownJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListShown calls fanfold.v1.Fanfold.ListShown.
-func (c *fanfoldClient) ListShown(ctx context.Context, req *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error) {
-	return c.listShown.CallUnary(ctx, req)
+func (c *fanfoldClient) ListShown(ctx context.Context, req *v1.ListShownRequest) (*v1.ListShownResponse, error) {
+	response, err := c.listShown.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListSaved calls fanfold.v1.Fanfold.ListSaved.
-func (c *fanfoldClient) ListSaved(ctx context.Context, req *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error) {
-	return c.listSaved.CallUnary(ctx, req)
+func (c *fanfoldClient) ListSaved(ctx context.Context, req *v1.ListSavedRequest) (*v1.ListSavedResponse, error) {
+	response, err := c.listSaved.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListJournal calls fanfold.v1.Fanfold.ListJournal.
-func (c *fanfoldClient) ListJournal(ctx context.Context, req *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error) {
-	return c.listJournal.CallUnary(ctx, req)
+func (c *fanfoldClient) ListJournal(ctx context.Context, req *v1.ListJournalRequest) (*v1.ListJournalResponse, error) {
+	response, err := c.listJournal.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListLogs calls fanfold.v1.Fanfold.ListLogs.
-func (c *fanfoldClient) ListLogs(ctx context.Context, req *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error) {
-	return c.listLogs.CallUnary(ctx, req)
+func (c *fanfoldClient) ListLogs(ctx context.Context, req *v1.ListLogsRequest) (*v1.ListLogsResponse, error) {
+	response, err := c.listLogs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // AppendStream calls fanfold.v1.Fanfold.AppendStream.
-func (c *fanfoldClient) AppendStream(ctx context.Context, req *connect.Request[v1.AppendStreamRequest]) (*connect.Response[v1.AppendStreamResponse], error) {
-	return c.appendStream.CallUnary(ctx, req)
+func (c *fanfoldClient) AppendStream(ctx context.Context, req *v1.AppendStreamRequest) (*v1.AppendStreamResponse, error) {
+	response, err := c.appendStream.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ReadStream calls fanfold.v1.Fanfold.ReadStream.
-func (c *fanfoldClient) ReadStream(ctx context.Context, req *connect.Request[v1.ReadStreamRequest]) (*connect.Response[v1.ReadStreamResponse], error) {
-	return c.readStream.CallUnary(ctx, req)
+func (c *fanfoldClient) ReadStream(ctx context.Context, req *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error) {
+	response, err := c.readStream.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ExplainTask calls fanfold.v1.Fanfold.ExplainTask.
-func (c *fanfoldClient) ExplainTask(ctx context.Context, req *connect.Request[v1.ExplainTaskRequest]) (*connect.Response[v1.ExplainTaskResponse], error) {
-	return c.explainTask.CallUnary(ctx, req)
+func (c *fanfoldClient) ExplainTask(ctx context.Context, req *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error) {
+	response, err := c.explainTask.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // CreateToken calls fanfold.v1.Fanfold.CreateToken.
-func (c *fanfoldClient) CreateToken(ctx context.Context, req *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error) {
-	return c.createToken.CallUnary(ctx, req)
+func (c *fanfoldClient) CreateToken(ctx context.Context, req *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error) {
+	response, err := c.createToken.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListTokens calls fanfold.v1.Fanfold.ListTokens.
-func (c *fanfoldClient) ListTokens(ctx context.Context, req *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error) {
-	return c.listTokens.CallUnary(ctx, req)
+func (c *fanfoldClient) ListTokens(ctx context.Context, req *v1.ListTokensRequest) (*v1.ListTokensResponse, error) {
+	response, err := c.listTokens.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteToken calls fanfold.v1.Fanfold.DeleteToken.
-func (c *fanfoldClient) DeleteToken(ctx context.Context, req *connect.Request[v1.DeleteTokenRequest]) (*connect.Response[v1.DeleteTokenResponse], error) {
-	return c.deleteToken.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteToken(ctx context.Context, req *v1.DeleteTokenRequest) (*v1.DeleteTokenResponse, error) {
+	response, err := c.deleteToken.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListAudit calls fanfold.v1.Fanfold.ListAudit.
-func (c *fanfoldClient) ListAudit(ctx context.Context, req *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
-	return c.listAudit.CallUnary(ctx, req)
+func (c *fanfoldClient) ListAudit(ctx context.Context, req *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {
+	response, err := c.listAudit.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // SetNamespace calls fanfold.v1.Fanfold.SetNamespace.
-func (c *fanfoldClient) SetNamespace(ctx context.Context, req *connect.Request[v1.SetNamespaceRequest]) (*connect.Response[v1.SetNamespaceResponse], error) {
-	return c.setNamespace.CallUnary(ctx, req)
+func (c *fanfoldClient) SetNamespace(ctx context.Context, req *v1.SetNamespaceRequest) (*v1.SetNamespaceResponse, error) {
+	response, err := c.setNamespace.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // GetNamespace calls fanfold.v1.Fanfold.GetNamespace.
-func (c *fanfoldClient) GetNamespace(ctx context.Context, req *connect.Request[v1.GetNamespaceRequest]) (*connect.Response[v1.GetNamespaceResponse], error) {
-	return c.getNamespace.CallUnary(ctx, req)
+func (c *fanfoldClient) GetNamespace(ctx context.Context, req *v1.GetNamespaceRequest) (*v1.GetNamespaceResponse, error) {
+	response, err := c.getNamespace.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // ListNamespaces calls fanfold.v1.Fanfold.ListNamespaces.
-func (c *fanfoldClient) ListNamespaces(ctx context.Context, req *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error) {
-	return c.listNamespaces.CallUnary(ctx, req)
+func (c *fanfoldClient) ListNamespaces(ctx context.Context, req *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error) {
+	response, err := c.listNamespaces.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // DeleteNamespace calls fanfold.v1.Fanfold.DeleteNamespace.
-func (c *fanfoldClient) DeleteNamespace(ctx context.Context, req *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error) {
-	return c.deleteNamespace.CallUnary(ctx, req)
+func (c *fanfoldClient) DeleteNamespace(ctx context.Context, req *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error) {
+	response, err := c.deleteNamespace.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // PurgeReplies calls fanfold.v1.Fanfold.PurgeReplies.
-func (c *fanfoldClient) PurgeReplies(ctx context.Context, req *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error) {
-	return c.purgeReplies.CallUnary(ctx, req)
+func (c *fanfoldClient) PurgeReplies(ctx context.Context, req *v1.PurgeRepliesRequest) (*v1.PurgeRepliesResponse, error) {
+	response, err := c.purgeReplies.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
 }
 
 // FanfoldHandler is an implementation of the fanfold.v1.Fanfold service.
 type FanfoldHandler interface {
 	// SubmitJobs creates jobs, each one atomically, and responds after commit. It is safe to retry
 	// with the same IDs.
-	SubmitJobs(context.Context, *connect.Request[v1.SubmitJobsRequest]) (*connect.Response[v1.SubmitJobsResponse], error)
+	SubmitJobs(context.Context, *v1.SubmitJobsRequest) (*v1.SubmitJobsResponse, error)
 	// SubmitStream is the streaming form of SubmitJobs. Each request gets one response, in order. An
 	// error ends the stream.
 	SubmitStream(context.Context, *connect.BidiStream[v1.SubmitJobsRequest, v1.SubmitJobsResponse]) error
 	// AwaitJobs receives job IDs and responds once for each, when the job has finished.
 	AwaitJobs(context.Context, *connect.BidiStream[v1.AwaitJobsRequest, v1.AwaitJobsResponse]) error
 	// GetJob returns a job's status. With wait_ms it blocks until the job finishes or the time is up.
-	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
+	GetJob(context.Context, *v1.GetJobRequest) (*v1.GetJobResponse, error)
 	// FindJob looks a job up by its unique key, or else by its idempotency key.
-	FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error)
+	FindJob(context.Context, *v1.FindJobRequest) (*v1.FindJobResponse, error)
 	// ListJobs lists jobs, newest first, a page at a time.
-	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
+	ListJobs(context.Context, *v1.ListJobsRequest) (*v1.ListJobsResponse, error)
 	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
-	CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error)
+	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// ListRetries lists the tasks that are backing off, grouped by error.
-	ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error)
+	ListRetries(context.Context, *v1.ListRetriesRequest) (*v1.ListRetriesResponse, error)
 	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
 	// node has recorded them.
-	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
+	GetHistory(context.Context, *v1.GetHistoryRequest) (*v1.GetHistoryResponse, error)
 	// ListProblems lists what needs attention in a namespace, as the responding node sees it.
-	ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error)
+	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
-	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
+	ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error)
 	// WatchJob sends a job's status immediately and then on every change, at most once per
 	// interval_ms, until the job finishes.
-	WatchJob(context.Context, *connect.Request[v1.WatchJobRequest], *connect.ServerStream[v1.WatchJobResponse]) error
+	WatchJob(context.Context, *v1.WatchJobRequest, *connect.ServerStream[v1.WatchJobResponse]) error
 	// CancelJob cancels an unfinished job.
-	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
+	CancelJob(context.Context, *v1.CancelJobRequest) (*v1.CancelJobResponse, error)
 	// RetryJob resumes a failed or canceled job. A step that succeeded is kept, unless it was
 	// compensated or depends on a step that runs again.
-	RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
 	// RetryJobWithInput is RetryJob with a corrected input. It fails with CONFLICT if a step whose
 	// input would change may have had an effect. It requires cluster version 10, and is a call of its
 	// own because an older node would drop an unknown protobuf field, and retry with the old input.
-	RetryJobWithInput(context.Context, *connect.Request[v1.RetryJobWithInputRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	RetryJobWithInput(context.Context, *v1.RetryJobWithInputRequest) (*v1.RetryJobResponse, error)
 	// RetryNow ends the backoff of a job's tasks in RETRY. It requires cluster version 5.
-	RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error)
+	RetryNow(context.Context, *v1.RetryNowRequest) (*v1.RetryNowResponse, error)
 	// StartJob starts a scheduled job now, or changes its start time.
-	StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error)
+	StartJob(context.Context, *v1.StartJobRequest) (*v1.StartJobResponse, error)
 	// PauseJob stops a job from starting tasks, now or before a given step. Running tasks finish.
-	PauseJob(context.Context, *connect.Request[v1.PauseJobRequest]) (*connect.Response[v1.PauseJobResponse], error)
+	PauseJob(context.Context, *v1.PauseJobRequest) (*v1.PauseJobResponse, error)
 	// ResumeJob resumes a paused job. If the job is not paused, it clears its breakpoints.
-	ResumeJob(context.Context, *connect.Request[v1.ResumeJobRequest]) (*connect.Response[v1.ResumeJobResponse], error)
+	ResumeJob(context.Context, *v1.ResumeJobRequest) (*v1.ResumeJobResponse, error)
 	// ChangeInput replaces the input of an unfinished job, or of one of its waiting tasks.
-	ChangeInput(context.Context, *connect.Request[v1.ChangeInputRequest]) (*connect.Response[v1.ChangeInputResponse], error)
+	ChangeInput(context.Context, *v1.ChangeInputRequest) (*v1.ChangeInputResponse, error)
 	// ForkJob starts a new job from a step of another job, reusing the results of earlier steps.
-	ForkJob(context.Context, *connect.Request[v1.ForkJobRequest]) (*connect.Response[v1.ForkJobResponse], error)
+	ForkJob(context.Context, *v1.ForkJobRequest) (*v1.ForkJobResponse, error)
 	// PreviewRerun is the dry run of RetryJob and ForkJob: it lists which steps would be kept and
 	// which would run, and changes nothing. It fails as they would, except that it does not check
 	// task types, quotas and admission limits. Previewing a retry requires cluster version 5.
-	PreviewRerun(context.Context, *connect.Request[v1.PreviewRerunRequest]) (*connect.Response[v1.PreviewRerunResponse], error)
+	PreviewRerun(context.Context, *v1.PreviewRerunRequest) (*v1.PreviewRerunResponse, error)
 	// BindJob pins a job to a worker version. From then on only such workers get its tasks.
-	BindJob(context.Context, *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error)
+	BindJob(context.Context, *v1.BindJobRequest) (*v1.BindJobResponse, error)
 	// RollJobs moves pinned jobs from one worker version to another, up to 1,000 per call.
-	RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error)
+	RollJobs(context.Context, *v1.RollJobsRequest) (*v1.RollJobsResponse, error)
 	// AnnounceWorkflows stores what a worker has registered. Only a session's first call counts.
-	AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error)
+	AnnounceWorkflows(context.Context, *v1.AnnounceWorkflowsRequest) (*v1.AnnounceWorkflowsResponse, error)
 	// ListWorkflows lists what can be started by name, with Job.workflow and Schedule.workflow.
-	ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error)
-	GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error)
+	ListWorkflows(context.Context, *v1.ListWorkflowsRequest) (*v1.ListWorkflowsResponse, error)
+	GetWorkflow(context.Context, *v1.GetWorkflowRequest) (*v1.GetWorkflowResponse, error)
 	// DescribeSignal returns an example of a signal's value, as the connected workers declare it.
-	DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error)
+	DescribeSignal(context.Context, *v1.DescribeSignalRequest) (*v1.DescribeSignalResponse, error)
 	// DeleteWorkflow removes a workflow that no worker registers any more. Its jobs are not affected.
-	DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error)
+	DeleteWorkflow(context.Context, *v1.DeleteWorkflowRequest) (*v1.DeleteWorkflowResponse, error)
 	// ListVersions lists the workflow versions of unfinished jobs, the worker versions that they are
 	// pinned to, and the workers that serve them.
-	ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error)
+	ListVersions(context.Context, *v1.ListVersionsRequest) (*v1.ListVersionsResponse, error)
 	// SetMap changes the concurrency and the failure tolerance of a map that has started and not
 	// finished.
-	SetMap(context.Context, *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error)
+	SetMap(context.Context, *v1.SetMapRequest) (*v1.SetMapResponse, error)
 	// SendSignal delivers a value to a step that waits for it.
-	SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error)
+	SendSignal(context.Context, *v1.SendSignalRequest) (*v1.SendSignalResponse, error)
 	// AwaitReply returns the outcome of a request, which is a signal that was sent with request set.
 	// With wait_ms it blocks until there is one or the time is up. It requires cluster version 6.
-	AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error)
+	AwaitReply(context.Context, *v1.AwaitReplyRequest) (*v1.AwaitReplyResponse, error)
 	// CreateLink creates a single-use approval page through which one person can signal a job.
-	CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error)
+	CreateLink(context.Context, *v1.CreateLinkRequest) (*v1.CreateLinkResponse, error)
 	// PurgeJob deletes a finished job with its results and blobs.
-	PurgeJob(context.Context, *connect.Request[v1.PurgeJobRequest]) (*connect.Response[v1.PurgeJobResponse], error)
+	PurgeJob(context.Context, *v1.PurgeJobRequest) (*v1.PurgeJobResponse, error)
 	// PutChunk uploads one chunk of a payload larger than 256 KiB. Blobs that nothing refers to are
 	// deleted after an hour.
-	PutChunk(context.Context, *connect.Request[v1.PutChunkRequest]) (*connect.Response[v1.PutChunkResponse], error)
+	PutChunk(context.Context, *v1.PutChunkRequest) (*v1.PutChunkResponse, error)
 	// ReadValue streams a job's input, its result, one step's result or a leased task's input.
-	ReadValue(context.Context, *connect.Request[v1.ReadValueRequest], *connect.ServerStream[v1.ReadValueResponse]) error
+	ReadValue(context.Context, *v1.ReadValueRequest, *connect.ServerStream[v1.ReadValueResponse]) error
 	// Work is a worker's connection. The worker opens or resumes a session, receives assignments and
 	// sends reports.
 	Work(context.Context, *connect.BidiStream[v1.WorkRequest, v1.WorkResponse]) error
@@ -2012,150 +2452,150 @@ type FanfoldHandler interface {
 	// only pass complete requests. PollWork opens or resumes a session and waits for assignments.
 	// It returns every lease that the worker does not hold yet, so a lost response loses nothing.
 	// A session has one poll at a time.
-	PollWork(context.Context, *connect.Request[v1.PollWorkRequest]) (*connect.Response[v1.WorkResponse], error)
+	PollWork(context.Context, *v1.PollWorkRequest) (*v1.WorkResponse, error)
 	// SendWork delivers a session's reports and heartbeat, and responds with their acknowledgments.
-	SendWork(context.Context, *connect.Request[v1.SendWorkRequest]) (*connect.Response[v1.WorkResponse], error)
+	SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error)
 	// PollJobs waits until at least one of the given jobs has finished, and returns those that have.
-	PollJobs(context.Context, *connect.Request[v1.PollJobsRequest]) (*connect.Response[v1.AwaitJobsResponse], error)
-	ListWorkers(context.Context, *connect.Request[v1.ListWorkersRequest]) (*connect.Response[v1.ListWorkersResponse], error)
-	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
-	ClusterStatus(context.Context, *connect.Request[v1.ClusterStatusRequest]) (*connect.Response[v1.ClusterStatusResponse], error)
-	AddNode(context.Context, *connect.Request[v1.AddNodeRequest]) (*connect.Response[v1.AddNodeResponse], error)
-	RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error)
+	PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error)
+	ListWorkers(context.Context, *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error)
+	ListQueues(context.Context, *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error)
+	ClusterStatus(context.Context, *v1.ClusterStatusRequest) (*v1.ClusterStatusResponse, error)
+	AddNode(context.Context, *v1.AddNodeRequest) (*v1.AddNodeResponse, error)
+	RemoveNode(context.Context, *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error)
 	// TransferLeadership makes another voter the leader.
-	TransferLeadership(context.Context, *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error)
+	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error)
 	// FinishUpgrade raises the cluster version to the newest that the nodes support, which enables
 	// its features. It cannot be reversed.
-	FinishUpgrade(context.Context, *connect.Request[v1.FinishUpgradeRequest]) (*connect.Response[v1.FinishUpgradeResponse], error)
+	FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error)
 	// HashState writes a marker to the log, at which every replica computes its state hash. It
 	// returns the hash of the responding node.
-	HashState(context.Context, *connect.Request[v1.HashStateRequest]) (*connect.Response[v1.HashStateResponse], error)
+	HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error)
 	// NodeHash returns the responding node's state hash at the index of such a marker.
-	NodeHash(context.Context, *connect.Request[v1.NodeHashRequest]) (*connect.Response[v1.NodeHashResponse], error)
+	NodeHash(context.Context, *v1.NodeHashRequest) (*v1.NodeHashResponse, error)
 	// Queues, partitions and limits (queues.proto).
-	GetQueue(context.Context, *connect.Request[v1.GetQueueRequest]) (*connect.Response[v1.GetQueueResponse], error)
-	SetQueue(context.Context, *connect.Request[v1.SetQueueRequest]) (*connect.Response[v1.SetQueueResponse], error)
+	GetQueue(context.Context, *v1.GetQueueRequest) (*v1.GetQueueResponse, error)
+	SetQueue(context.Context, *v1.SetQueueRequest) (*v1.SetQueueResponse, error)
 	// PauseQueue stops dispatching a queue's tasks. Running tasks continue.
-	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
-	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
+	PauseQueue(context.Context, *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error)
+	ResumeQueue(context.Context, *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error)
 	// DrainQueue makes a queue reject new jobs. Waiting jobs still run.
-	DrainQueue(context.Context, *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error)
-	UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error)
+	DrainQueue(context.Context, *v1.DrainQueueRequest) (*v1.DrainQueueResponse, error)
+	UndrainQueue(context.Context, *v1.UndrainQueueRequest) (*v1.UndrainQueueResponse, error)
 	// PurgeQueue cancels the jobs that are currently waiting in a queue, even half-finished ones.
-	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
+	PurgeQueue(context.Context, *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error)
 	// DeleteQueue removes a queue without unfinished jobs, workers and limits, until it is used again.
-	DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error)
-	ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error)
+	DeleteQueue(context.Context, *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error)
+	ListLimits(context.Context, *v1.ListLimitsRequest) (*v1.ListLimitsResponse, error)
 	// SetLimit creates a rate or concurrency limit, or updates the limit with the same identity. It
 	// takes effect immediately.
-	SetLimit(context.Context, *connect.Request[v1.SetLimitRequest]) (*connect.Response[v1.SetLimitResponse], error)
-	DeleteLimit(context.Context, *connect.Request[v1.DeleteLimitRequest]) (*connect.Response[v1.DeleteLimitResponse], error)
+	SetLimit(context.Context, *v1.SetLimitRequest) (*v1.SetLimitResponse, error)
+	DeleteLimit(context.Context, *v1.DeleteLimitRequest) (*v1.DeleteLimitResponse, error)
 	// SetBudget sets the cluster-wide admission limit (backpressure).
-	SetBudget(context.Context, *connect.Request[v1.SetBudgetRequest]) (*connect.Response[v1.SetBudgetResponse], error)
-	GetBudget(context.Context, *connect.Request[v1.GetBudgetRequest]) (*connect.Response[v1.GetBudgetResponse], error)
+	SetBudget(context.Context, *v1.SetBudgetRequest) (*v1.SetBudgetResponse, error)
+	GetBudget(context.Context, *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error)
 	// SetSchedule creates a schedule, or updates the one with the same name.
-	SetSchedule(context.Context, *connect.Request[v1.SetScheduleRequest]) (*connect.Response[v1.SetScheduleResponse], error)
-	DeleteSchedule(context.Context, *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error)
+	SetSchedule(context.Context, *v1.SetScheduleRequest) (*v1.SetScheduleResponse, error)
+	DeleteSchedule(context.Context, *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error)
 	// PauseSchedule suspends a schedule. Runs that fall into the pause do not count as missed.
-	PauseSchedule(context.Context, *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error)
-	ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error)
+	PauseSchedule(context.Context, *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error)
+	ResumeSchedule(context.Context, *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error)
 	// TriggerSchedule starts a schedule's job now, regardless of its times, pause and overlap policy.
-	TriggerSchedule(context.Context, *connect.Request[v1.TriggerScheduleRequest]) (*connect.Response[v1.TriggerScheduleResponse], error)
+	TriggerSchedule(context.Context, *v1.TriggerScheduleRequest) (*v1.TriggerScheduleResponse, error)
 	// BackfillSchedule creates the jobs of past runs, at most 1,000 per call, and returns where to
 	// continue.
-	BackfillSchedule(context.Context, *connect.Request[v1.BackfillScheduleRequest]) (*connect.Response[v1.BackfillScheduleResponse], error)
+	BackfillSchedule(context.Context, *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error)
 	// PreviewSchedule lists the next run times of a schedule, which need not be stored.
-	PreviewSchedule(context.Context, *connect.Request[v1.PreviewScheduleRequest]) (*connect.Response[v1.PreviewScheduleResponse], error)
-	GetSchedule(context.Context, *connect.Request[v1.GetScheduleRequest]) (*connect.Response[v1.GetScheduleResponse], error)
+	PreviewSchedule(context.Context, *v1.PreviewScheduleRequest) (*v1.PreviewScheduleResponse, error)
+	GetSchedule(context.Context, *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error)
 	// ListSchedules lists schedules by name, a page at a time.
-	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
+	ListSchedules(context.Context, *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error)
 	// ListAttempts lists the failed, successful and running attempts of a job's tasks.
-	ListAttempts(context.Context, *connect.Request[v1.ListAttemptsRequest]) (*connect.Response[v1.ListAttemptsResponse], error)
+	ListAttempts(context.Context, *v1.ListAttemptsRequest) (*v1.ListAttemptsResponse, error)
 	// ListDead lists the dead-letter queue (jobs in FAILURE), newest first, a page at a time.
-	ListDead(context.Context, *connect.Request[v1.ListDeadRequest]) (*connect.Response[v1.ListDeadResponse], error)
+	ListDead(context.Context, *v1.ListDeadRequest) (*v1.ListDeadResponse, error)
 	// ListDeadGroups groups the dead-letter queue by error.
-	ListDeadGroups(context.Context, *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error)
+	ListDeadGroups(context.Context, *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error)
 	// StartRedrive retries or discards dead jobs in the background, oldest first, at a limited rate.
-	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
+	StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error)
 	// StopRedrive stops a redrive or a bulk operation.
-	StopRedrive(context.Context, *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error)
-	ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error)
+	StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error)
+	ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error)
 	// StartBulk applies an action to all jobs that match a filter: in the background, oldest first,
 	// and at a limited rate. From cluster version 8.
-	StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error)
+	StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error)
 	// PreviewBulk counts the jobs that StartBulk would select, and changes nothing.
-	PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error)
+	PreviewBulk(context.Context, *v1.PreviewBulkRequest) (*v1.PreviewBulkResponse, error)
 	// ListBulks lists bulk operations with their progress, oldest first.
-	ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error)
+	ListBulks(context.Context, *v1.ListBulksRequest) (*v1.ListBulksResponse, error)
 	// DiscardJob permanently deletes a dead job.
-	DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error)
+	DiscardJob(context.Context, *v1.DiscardJobRequest) (*v1.DiscardJobResponse, error)
 	// Unique jobs and batches (batches.proto).
-	CreateBatch(context.Context, *connect.Request[v1.CreateBatchRequest]) (*connect.Response[v1.CreateBatchResponse], error)
+	CreateBatch(context.Context, *v1.CreateBatchRequest) (*v1.CreateBatchResponse, error)
 	// CloseBatch stops clients from adding jobs to a batch. The batch completes when its last job has
 	// finished.
-	CloseBatch(context.Context, *connect.Request[v1.CloseBatchRequest]) (*connect.Response[v1.CloseBatchResponse], error)
-	ReopenBatch(context.Context, *connect.Request[v1.ReopenBatchRequest]) (*connect.Response[v1.ReopenBatchResponse], error)
+	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
+	ReopenBatch(context.Context, *v1.ReopenBatchRequest) (*v1.ReopenBatchResponse, error)
 	// CancelBatch cancels a batch's unfinished jobs, incrementally.
-	CancelBatch(context.Context, *connect.Request[v1.CancelBatchRequest]) (*connect.Response[v1.CancelBatchResponse], error)
-	PurgeBatch(context.Context, *connect.Request[v1.PurgeBatchRequest]) (*connect.Response[v1.PurgeBatchResponse], error)
-	GetBatch(context.Context, *connect.Request[v1.GetBatchRequest]) (*connect.Response[v1.GetBatchResponse], error)
+	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
+	PurgeBatch(context.Context, *v1.PurgeBatchRequest) (*v1.PurgeBatchResponse, error)
+	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)
 	// ListBatches lists batches, newest first, a page at a time.
-	ListBatches(context.Context, *connect.Request[v1.ListBatchesRequest]) (*connect.Response[v1.ListBatchesResponse], error)
-	ListBatchJobs(context.Context, *connect.Request[v1.ListBatchJobsRequest]) (*connect.Response[v1.ListBatchJobsResponse], error)
+	ListBatches(context.Context, *v1.ListBatchesRequest) (*v1.ListBatchesResponse, error)
+	ListBatchJobs(context.Context, *v1.ListBatchJobsRequest) (*v1.ListBatchJobsResponse, error)
 	// SetWebhook creates or updates a webhook source (inbound) or endpoint (outbound).
-	SetWebhook(context.Context, *connect.Request[v1.SetWebhookRequest]) (*connect.Response[v1.SetWebhookResponse], error)
+	SetWebhook(context.Context, *v1.SetWebhookRequest) (*v1.SetWebhookResponse, error)
 	// ChangeWebhook pauses, resumes, tests or deletes a source or endpoint.
-	ChangeWebhook(context.Context, *connect.Request[v1.ChangeWebhookRequest]) (*connect.Response[v1.ChangeWebhookResponse], error)
-	ListWebhooks(context.Context, *connect.Request[v1.ListWebhooksRequest]) (*connect.Response[v1.ListWebhooksResponse], error)
+	ChangeWebhook(context.Context, *v1.ChangeWebhookRequest) (*v1.ChangeWebhookResponse, error)
+	ListWebhooks(context.Context, *v1.ListWebhooksRequest) (*v1.ListWebhooksResponse, error)
 	// ListDeliveries lists an endpoint's deliveries, newest first, a page at a time.
-	ListDeliveries(context.Context, *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error)
+	ListDeliveries(context.Context, *v1.ListDeliveriesRequest) (*v1.ListDeliveriesResponse, error)
 	// ReplayDelivery repeats one delivery, or all failed deliveries of an endpoint.
-	ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error)
+	ReplayDelivery(context.Context, *v1.ReplayDeliveryRequest) (*v1.ReplayDeliveryResponse, error)
 	// RetryDeliveriesNow ends the backoff of an endpoint's pending deliveries. From cluster version 8.
-	RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error)
+	RetryDeliveriesNow(context.Context, *v1.RetryDeliveriesNowRequest) (*v1.RetryDeliveriesNowResponse, error)
 	// SaveTask stores a running task's checkpoint for its next attempt, and responds after commit.
-	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
+	SaveTask(context.Context, *v1.SaveTaskRequest) (*v1.SaveTaskResponse, error)
 	// TellJob lets a running task set its job's search attributes and publish a view (queryable
 	// state).
-	TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error)
+	TellJob(context.Context, *v1.TellJobRequest) (*v1.TellJobResponse, error)
 	// KnownJobs reports which of the given jobs exist in a namespace. It is for callers that keep
 	// files as long as their job exists.
-	KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error)
+	KnownJobs(context.Context, *v1.KnownJobsRequest) (*v1.KnownJobsResponse, error)
 	// ListShown returns the views that a job has published.
-	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
+	ListShown(context.Context, *v1.ListShownRequest) (*v1.ListShownResponse, error)
 	// ListSaved returns the checkpoints of an unfinished task.
-	ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error)
+	ListSaved(context.Context, *v1.ListSavedRequest) (*v1.ListSavedResponse, error)
 	// ListJournal returns what a durable function has recorded, oldest first, a page at a time.
-	ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error)
+	ListJournal(context.Context, *v1.ListJournalRequest) (*v1.ListJournalResponse, error)
 	// ListLogs returns the log lines of a job's tasks, oldest first, a page at a time. With wait_ms
 	// it waits for a line.
-	ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error)
+	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
 	// AppendStream lets a running task append values to the output streams of its job, or of its
 	// top-level job.
-	AppendStream(context.Context, *connect.Request[v1.AppendStreamRequest]) (*connect.Response[v1.AppendStreamResponse], error)
+	AppendStream(context.Context, *v1.AppendStreamRequest) (*v1.AppendStreamResponse, error)
 	// ReadStream returns the events of a job's output streams after a cursor, a page at a time. With
 	// wait_ms it is a long poll.
-	ReadStream(context.Context, *connect.Request[v1.ReadStreamRequest]) (*connect.Response[v1.ReadStreamResponse], error)
+	ReadStream(context.Context, *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error)
 	// ExplainTask reports what an unfinished task or job is waiting for, and until when. A node
 	// without a leader responds from its own state and marks the response as stale.
-	ExplainTask(context.Context, *connect.Request[v1.ExplainTaskRequest]) (*connect.Response[v1.ExplainTaskResponse], error)
+	ExplainTask(context.Context, *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error)
 	// CreateToken creates an API token. The first token turns on authentication for the whole
 	// cluster, and must be an admin token that does not expire.
-	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
-	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
+	CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error)
+	ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error)
 	// DeleteToken revokes a token. Streams that were opened with it end within seconds.
-	DeleteToken(context.Context, *connect.Request[v1.DeleteTokenRequest]) (*connect.Response[v1.DeleteTokenResponse], error)
+	DeleteToken(context.Context, *v1.DeleteTokenRequest) (*v1.DeleteTokenResponse, error)
 	// ListAudit lists the audit log, newest first, a page at a time.
-	ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error)
+	ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error)
 	// SetNamespace sets a namespace's quota.
-	SetNamespace(context.Context, *connect.Request[v1.SetNamespaceRequest]) (*connect.Response[v1.SetNamespaceResponse], error)
-	GetNamespace(context.Context, *connect.Request[v1.GetNamespaceRequest]) (*connect.Response[v1.GetNamespaceResponse], error)
+	SetNamespace(context.Context, *v1.SetNamespaceRequest) (*v1.SetNamespaceResponse, error)
+	GetNamespace(context.Context, *v1.GetNamespaceRequest) (*v1.GetNamespaceResponse, error)
 	// ListNamespaces lists the namespaces that have jobs, workers or a quota, by name.
-	ListNamespaces(context.Context, *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error)
+	ListNamespaces(context.Context, *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error)
 	// DeleteNamespace deletes a namespace and everything in it, in the background.
-	DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error)
+	DeleteNamespace(context.Context, *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error)
 	// PurgeReplies deletes the stored replies to a namespace's requests, one page for each call.
-	PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error)
+	PurgeReplies(context.Context, *v1.PurgeRepliesRequest) (*v1.PurgeRepliesResponse, error)
 }
 
 // NewFanfoldHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -2165,7 +2605,7 @@ type FanfoldHandler interface {
 // and JSON codecs. They also support gzip compression.
 func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (string, http.Handler) {
 	fanfoldMethods := v1.File_v1_fanfold_proto.Services().ByName("Fanfold").Methods()
-	fanfoldSubmitJobsHandler := connect.NewUnaryHandler(
+	fanfoldSubmitJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSubmitJobsProcedure,
 		svc.SubmitJobs,
 		connect.WithSchema(fanfoldMethods.ByName("SubmitJobs")),
@@ -2183,205 +2623,205 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("AwaitJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetJobHandler := connect.NewUnaryHandler(
+	fanfoldGetJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetJobProcedure,
 		svc.GetJob,
 		connect.WithSchema(fanfoldMethods.ByName("GetJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldFindJobHandler := connect.NewUnaryHandler(
+	fanfoldFindJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldFindJobProcedure,
 		svc.FindJob,
 		connect.WithSchema(fanfoldMethods.ByName("FindJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListJobsHandler := connect.NewUnaryHandler(
+	fanfoldListJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListJobsProcedure,
 		svc.ListJobs,
 		connect.WithSchema(fanfoldMethods.ByName("ListJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCountJobsHandler := connect.NewUnaryHandler(
+	fanfoldCountJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCountJobsProcedure,
 		svc.CountJobs,
 		connect.WithSchema(fanfoldMethods.ByName("CountJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListRetriesHandler := connect.NewUnaryHandler(
+	fanfoldListRetriesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListRetriesProcedure,
 		svc.ListRetries,
 		connect.WithSchema(fanfoldMethods.ByName("ListRetries")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetHistoryHandler := connect.NewUnaryHandler(
+	fanfoldGetHistoryHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetHistoryProcedure,
 		svc.GetHistory,
 		connect.WithSchema(fanfoldMethods.ByName("GetHistory")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListProblemsHandler := connect.NewUnaryHandler(
+	fanfoldListProblemsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListProblemsProcedure,
 		svc.ListProblems,
 		connect.WithSchema(fanfoldMethods.ByName("ListProblems")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListTasksHandler := connect.NewUnaryHandler(
+	fanfoldListTasksHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListTasksProcedure,
 		svc.ListTasks,
 		connect.WithSchema(fanfoldMethods.ByName("ListTasks")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldWatchJobHandler := connect.NewServerStreamHandler(
+	fanfoldWatchJobHandler := connect.NewServerStreamHandlerSimple(
 		FanfoldWatchJobProcedure,
 		svc.WatchJob,
 		connect.WithSchema(fanfoldMethods.ByName("WatchJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCancelJobHandler := connect.NewUnaryHandler(
+	fanfoldCancelJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCancelJobProcedure,
 		svc.CancelJob,
 		connect.WithSchema(fanfoldMethods.ByName("CancelJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRetryJobHandler := connect.NewUnaryHandler(
+	fanfoldRetryJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRetryJobProcedure,
 		svc.RetryJob,
 		connect.WithSchema(fanfoldMethods.ByName("RetryJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRetryJobWithInputHandler := connect.NewUnaryHandler(
+	fanfoldRetryJobWithInputHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRetryJobWithInputProcedure,
 		svc.RetryJobWithInput,
 		connect.WithSchema(fanfoldMethods.ByName("RetryJobWithInput")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRetryNowHandler := connect.NewUnaryHandler(
+	fanfoldRetryNowHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRetryNowProcedure,
 		svc.RetryNow,
 		connect.WithSchema(fanfoldMethods.ByName("RetryNow")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldStartJobHandler := connect.NewUnaryHandler(
+	fanfoldStartJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldStartJobProcedure,
 		svc.StartJob,
 		connect.WithSchema(fanfoldMethods.ByName("StartJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPauseJobHandler := connect.NewUnaryHandler(
+	fanfoldPauseJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPauseJobProcedure,
 		svc.PauseJob,
 		connect.WithSchema(fanfoldMethods.ByName("PauseJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldResumeJobHandler := connect.NewUnaryHandler(
+	fanfoldResumeJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldResumeJobProcedure,
 		svc.ResumeJob,
 		connect.WithSchema(fanfoldMethods.ByName("ResumeJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldChangeInputHandler := connect.NewUnaryHandler(
+	fanfoldChangeInputHandler := connect.NewUnaryHandlerSimple(
 		FanfoldChangeInputProcedure,
 		svc.ChangeInput,
 		connect.WithSchema(fanfoldMethods.ByName("ChangeInput")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldForkJobHandler := connect.NewUnaryHandler(
+	fanfoldForkJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldForkJobProcedure,
 		svc.ForkJob,
 		connect.WithSchema(fanfoldMethods.ByName("ForkJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPreviewRerunHandler := connect.NewUnaryHandler(
+	fanfoldPreviewRerunHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPreviewRerunProcedure,
 		svc.PreviewRerun,
 		connect.WithSchema(fanfoldMethods.ByName("PreviewRerun")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldBindJobHandler := connect.NewUnaryHandler(
+	fanfoldBindJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldBindJobProcedure,
 		svc.BindJob,
 		connect.WithSchema(fanfoldMethods.ByName("BindJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRollJobsHandler := connect.NewUnaryHandler(
+	fanfoldRollJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRollJobsProcedure,
 		svc.RollJobs,
 		connect.WithSchema(fanfoldMethods.ByName("RollJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldAnnounceWorkflowsHandler := connect.NewUnaryHandler(
+	fanfoldAnnounceWorkflowsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldAnnounceWorkflowsProcedure,
 		svc.AnnounceWorkflows,
 		connect.WithSchema(fanfoldMethods.ByName("AnnounceWorkflows")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListWorkflowsHandler := connect.NewUnaryHandler(
+	fanfoldListWorkflowsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListWorkflowsProcedure,
 		svc.ListWorkflows,
 		connect.WithSchema(fanfoldMethods.ByName("ListWorkflows")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetWorkflowHandler := connect.NewUnaryHandler(
+	fanfoldGetWorkflowHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetWorkflowProcedure,
 		svc.GetWorkflow,
 		connect.WithSchema(fanfoldMethods.ByName("GetWorkflow")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDescribeSignalHandler := connect.NewUnaryHandler(
+	fanfoldDescribeSignalHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDescribeSignalProcedure,
 		svc.DescribeSignal,
 		connect.WithSchema(fanfoldMethods.ByName("DescribeSignal")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteWorkflowHandler := connect.NewUnaryHandler(
+	fanfoldDeleteWorkflowHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteWorkflowProcedure,
 		svc.DeleteWorkflow,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteWorkflow")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListVersionsHandler := connect.NewUnaryHandler(
+	fanfoldListVersionsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListVersionsProcedure,
 		svc.ListVersions,
 		connect.WithSchema(fanfoldMethods.ByName("ListVersions")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetMapHandler := connect.NewUnaryHandler(
+	fanfoldSetMapHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetMapProcedure,
 		svc.SetMap,
 		connect.WithSchema(fanfoldMethods.ByName("SetMap")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSendSignalHandler := connect.NewUnaryHandler(
+	fanfoldSendSignalHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSendSignalProcedure,
 		svc.SendSignal,
 		connect.WithSchema(fanfoldMethods.ByName("SendSignal")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldAwaitReplyHandler := connect.NewUnaryHandler(
+	fanfoldAwaitReplyHandler := connect.NewUnaryHandlerSimple(
 		FanfoldAwaitReplyProcedure,
 		svc.AwaitReply,
 		connect.WithSchema(fanfoldMethods.ByName("AwaitReply")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCreateLinkHandler := connect.NewUnaryHandler(
+	fanfoldCreateLinkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCreateLinkProcedure,
 		svc.CreateLink,
 		connect.WithSchema(fanfoldMethods.ByName("CreateLink")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPurgeJobHandler := connect.NewUnaryHandler(
+	fanfoldPurgeJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPurgeJobProcedure,
 		svc.PurgeJob,
 		connect.WithSchema(fanfoldMethods.ByName("PurgeJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPutChunkHandler := connect.NewUnaryHandler(
+	fanfoldPutChunkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPutChunkProcedure,
 		svc.PutChunk,
 		connect.WithSchema(fanfoldMethods.ByName("PutChunk")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldReadValueHandler := connect.NewServerStreamHandler(
+	fanfoldReadValueHandler := connect.NewServerStreamHandlerSimple(
 		FanfoldReadValueProcedure,
 		svc.ReadValue,
 		connect.WithSchema(fanfoldMethods.ByName("ReadValue")),
@@ -2393,463 +2833,463 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("Work")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPollWorkHandler := connect.NewUnaryHandler(
+	fanfoldPollWorkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPollWorkProcedure,
 		svc.PollWork,
 		connect.WithSchema(fanfoldMethods.ByName("PollWork")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSendWorkHandler := connect.NewUnaryHandler(
+	fanfoldSendWorkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSendWorkProcedure,
 		svc.SendWork,
 		connect.WithSchema(fanfoldMethods.ByName("SendWork")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPollJobsHandler := connect.NewUnaryHandler(
+	fanfoldPollJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPollJobsProcedure,
 		svc.PollJobs,
 		connect.WithSchema(fanfoldMethods.ByName("PollJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListWorkersHandler := connect.NewUnaryHandler(
+	fanfoldListWorkersHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListWorkersProcedure,
 		svc.ListWorkers,
 		connect.WithSchema(fanfoldMethods.ByName("ListWorkers")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListQueuesHandler := connect.NewUnaryHandler(
+	fanfoldListQueuesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListQueuesProcedure,
 		svc.ListQueues,
 		connect.WithSchema(fanfoldMethods.ByName("ListQueues")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldClusterStatusHandler := connect.NewUnaryHandler(
+	fanfoldClusterStatusHandler := connect.NewUnaryHandlerSimple(
 		FanfoldClusterStatusProcedure,
 		svc.ClusterStatus,
 		connect.WithSchema(fanfoldMethods.ByName("ClusterStatus")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldAddNodeHandler := connect.NewUnaryHandler(
+	fanfoldAddNodeHandler := connect.NewUnaryHandlerSimple(
 		FanfoldAddNodeProcedure,
 		svc.AddNode,
 		connect.WithSchema(fanfoldMethods.ByName("AddNode")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRemoveNodeHandler := connect.NewUnaryHandler(
+	fanfoldRemoveNodeHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRemoveNodeProcedure,
 		svc.RemoveNode,
 		connect.WithSchema(fanfoldMethods.ByName("RemoveNode")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldTransferLeadershipHandler := connect.NewUnaryHandler(
+	fanfoldTransferLeadershipHandler := connect.NewUnaryHandlerSimple(
 		FanfoldTransferLeadershipProcedure,
 		svc.TransferLeadership,
 		connect.WithSchema(fanfoldMethods.ByName("TransferLeadership")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldFinishUpgradeHandler := connect.NewUnaryHandler(
+	fanfoldFinishUpgradeHandler := connect.NewUnaryHandlerSimple(
 		FanfoldFinishUpgradeProcedure,
 		svc.FinishUpgrade,
 		connect.WithSchema(fanfoldMethods.ByName("FinishUpgrade")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldHashStateHandler := connect.NewUnaryHandler(
+	fanfoldHashStateHandler := connect.NewUnaryHandlerSimple(
 		FanfoldHashStateProcedure,
 		svc.HashState,
 		connect.WithSchema(fanfoldMethods.ByName("HashState")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldNodeHashHandler := connect.NewUnaryHandler(
+	fanfoldNodeHashHandler := connect.NewUnaryHandlerSimple(
 		FanfoldNodeHashProcedure,
 		svc.NodeHash,
 		connect.WithSchema(fanfoldMethods.ByName("NodeHash")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetQueueHandler := connect.NewUnaryHandler(
+	fanfoldGetQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetQueueProcedure,
 		svc.GetQueue,
 		connect.WithSchema(fanfoldMethods.ByName("GetQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetQueueHandler := connect.NewUnaryHandler(
+	fanfoldSetQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetQueueProcedure,
 		svc.SetQueue,
 		connect.WithSchema(fanfoldMethods.ByName("SetQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPauseQueueHandler := connect.NewUnaryHandler(
+	fanfoldPauseQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPauseQueueProcedure,
 		svc.PauseQueue,
 		connect.WithSchema(fanfoldMethods.ByName("PauseQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldResumeQueueHandler := connect.NewUnaryHandler(
+	fanfoldResumeQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldResumeQueueProcedure,
 		svc.ResumeQueue,
 		connect.WithSchema(fanfoldMethods.ByName("ResumeQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDrainQueueHandler := connect.NewUnaryHandler(
+	fanfoldDrainQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDrainQueueProcedure,
 		svc.DrainQueue,
 		connect.WithSchema(fanfoldMethods.ByName("DrainQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldUndrainQueueHandler := connect.NewUnaryHandler(
+	fanfoldUndrainQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldUndrainQueueProcedure,
 		svc.UndrainQueue,
 		connect.WithSchema(fanfoldMethods.ByName("UndrainQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPurgeQueueHandler := connect.NewUnaryHandler(
+	fanfoldPurgeQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPurgeQueueProcedure,
 		svc.PurgeQueue,
 		connect.WithSchema(fanfoldMethods.ByName("PurgeQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteQueueHandler := connect.NewUnaryHandler(
+	fanfoldDeleteQueueHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteQueueProcedure,
 		svc.DeleteQueue,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteQueue")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListLimitsHandler := connect.NewUnaryHandler(
+	fanfoldListLimitsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListLimitsProcedure,
 		svc.ListLimits,
 		connect.WithSchema(fanfoldMethods.ByName("ListLimits")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetLimitHandler := connect.NewUnaryHandler(
+	fanfoldSetLimitHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetLimitProcedure,
 		svc.SetLimit,
 		connect.WithSchema(fanfoldMethods.ByName("SetLimit")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteLimitHandler := connect.NewUnaryHandler(
+	fanfoldDeleteLimitHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteLimitProcedure,
 		svc.DeleteLimit,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteLimit")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetBudgetHandler := connect.NewUnaryHandler(
+	fanfoldSetBudgetHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetBudgetProcedure,
 		svc.SetBudget,
 		connect.WithSchema(fanfoldMethods.ByName("SetBudget")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetBudgetHandler := connect.NewUnaryHandler(
+	fanfoldGetBudgetHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetBudgetProcedure,
 		svc.GetBudget,
 		connect.WithSchema(fanfoldMethods.ByName("GetBudget")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetScheduleHandler := connect.NewUnaryHandler(
+	fanfoldSetScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetScheduleProcedure,
 		svc.SetSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("SetSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteScheduleHandler := connect.NewUnaryHandler(
+	fanfoldDeleteScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteScheduleProcedure,
 		svc.DeleteSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPauseScheduleHandler := connect.NewUnaryHandler(
+	fanfoldPauseScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPauseScheduleProcedure,
 		svc.PauseSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("PauseSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldResumeScheduleHandler := connect.NewUnaryHandler(
+	fanfoldResumeScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldResumeScheduleProcedure,
 		svc.ResumeSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("ResumeSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldTriggerScheduleHandler := connect.NewUnaryHandler(
+	fanfoldTriggerScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldTriggerScheduleProcedure,
 		svc.TriggerSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("TriggerSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldBackfillScheduleHandler := connect.NewUnaryHandler(
+	fanfoldBackfillScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldBackfillScheduleProcedure,
 		svc.BackfillSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("BackfillSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPreviewScheduleHandler := connect.NewUnaryHandler(
+	fanfoldPreviewScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPreviewScheduleProcedure,
 		svc.PreviewSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("PreviewSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetScheduleHandler := connect.NewUnaryHandler(
+	fanfoldGetScheduleHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetScheduleProcedure,
 		svc.GetSchedule,
 		connect.WithSchema(fanfoldMethods.ByName("GetSchedule")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListSchedulesHandler := connect.NewUnaryHandler(
+	fanfoldListSchedulesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListSchedulesProcedure,
 		svc.ListSchedules,
 		connect.WithSchema(fanfoldMethods.ByName("ListSchedules")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListAttemptsHandler := connect.NewUnaryHandler(
+	fanfoldListAttemptsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListAttemptsProcedure,
 		svc.ListAttempts,
 		connect.WithSchema(fanfoldMethods.ByName("ListAttempts")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListDeadHandler := connect.NewUnaryHandler(
+	fanfoldListDeadHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListDeadProcedure,
 		svc.ListDead,
 		connect.WithSchema(fanfoldMethods.ByName("ListDead")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListDeadGroupsHandler := connect.NewUnaryHandler(
+	fanfoldListDeadGroupsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListDeadGroupsProcedure,
 		svc.ListDeadGroups,
 		connect.WithSchema(fanfoldMethods.ByName("ListDeadGroups")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldStartRedriveHandler := connect.NewUnaryHandler(
+	fanfoldStartRedriveHandler := connect.NewUnaryHandlerSimple(
 		FanfoldStartRedriveProcedure,
 		svc.StartRedrive,
 		connect.WithSchema(fanfoldMethods.ByName("StartRedrive")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldStopRedriveHandler := connect.NewUnaryHandler(
+	fanfoldStopRedriveHandler := connect.NewUnaryHandlerSimple(
 		FanfoldStopRedriveProcedure,
 		svc.StopRedrive,
 		connect.WithSchema(fanfoldMethods.ByName("StopRedrive")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListRedrivesHandler := connect.NewUnaryHandler(
+	fanfoldListRedrivesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListRedrivesProcedure,
 		svc.ListRedrives,
 		connect.WithSchema(fanfoldMethods.ByName("ListRedrives")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldStartBulkHandler := connect.NewUnaryHandler(
+	fanfoldStartBulkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldStartBulkProcedure,
 		svc.StartBulk,
 		connect.WithSchema(fanfoldMethods.ByName("StartBulk")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPreviewBulkHandler := connect.NewUnaryHandler(
+	fanfoldPreviewBulkHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPreviewBulkProcedure,
 		svc.PreviewBulk,
 		connect.WithSchema(fanfoldMethods.ByName("PreviewBulk")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListBulksHandler := connect.NewUnaryHandler(
+	fanfoldListBulksHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListBulksProcedure,
 		svc.ListBulks,
 		connect.WithSchema(fanfoldMethods.ByName("ListBulks")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDiscardJobHandler := connect.NewUnaryHandler(
+	fanfoldDiscardJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDiscardJobProcedure,
 		svc.DiscardJob,
 		connect.WithSchema(fanfoldMethods.ByName("DiscardJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCreateBatchHandler := connect.NewUnaryHandler(
+	fanfoldCreateBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCreateBatchProcedure,
 		svc.CreateBatch,
 		connect.WithSchema(fanfoldMethods.ByName("CreateBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCloseBatchHandler := connect.NewUnaryHandler(
+	fanfoldCloseBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCloseBatchProcedure,
 		svc.CloseBatch,
 		connect.WithSchema(fanfoldMethods.ByName("CloseBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldReopenBatchHandler := connect.NewUnaryHandler(
+	fanfoldReopenBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldReopenBatchProcedure,
 		svc.ReopenBatch,
 		connect.WithSchema(fanfoldMethods.ByName("ReopenBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCancelBatchHandler := connect.NewUnaryHandler(
+	fanfoldCancelBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCancelBatchProcedure,
 		svc.CancelBatch,
 		connect.WithSchema(fanfoldMethods.ByName("CancelBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPurgeBatchHandler := connect.NewUnaryHandler(
+	fanfoldPurgeBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPurgeBatchProcedure,
 		svc.PurgeBatch,
 		connect.WithSchema(fanfoldMethods.ByName("PurgeBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetBatchHandler := connect.NewUnaryHandler(
+	fanfoldGetBatchHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetBatchProcedure,
 		svc.GetBatch,
 		connect.WithSchema(fanfoldMethods.ByName("GetBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListBatchesHandler := connect.NewUnaryHandler(
+	fanfoldListBatchesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListBatchesProcedure,
 		svc.ListBatches,
 		connect.WithSchema(fanfoldMethods.ByName("ListBatches")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListBatchJobsHandler := connect.NewUnaryHandler(
+	fanfoldListBatchJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListBatchJobsProcedure,
 		svc.ListBatchJobs,
 		connect.WithSchema(fanfoldMethods.ByName("ListBatchJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetWebhookHandler := connect.NewUnaryHandler(
+	fanfoldSetWebhookHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetWebhookProcedure,
 		svc.SetWebhook,
 		connect.WithSchema(fanfoldMethods.ByName("SetWebhook")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldChangeWebhookHandler := connect.NewUnaryHandler(
+	fanfoldChangeWebhookHandler := connect.NewUnaryHandlerSimple(
 		FanfoldChangeWebhookProcedure,
 		svc.ChangeWebhook,
 		connect.WithSchema(fanfoldMethods.ByName("ChangeWebhook")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListWebhooksHandler := connect.NewUnaryHandler(
+	fanfoldListWebhooksHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListWebhooksProcedure,
 		svc.ListWebhooks,
 		connect.WithSchema(fanfoldMethods.ByName("ListWebhooks")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListDeliveriesHandler := connect.NewUnaryHandler(
+	fanfoldListDeliveriesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListDeliveriesProcedure,
 		svc.ListDeliveries,
 		connect.WithSchema(fanfoldMethods.ByName("ListDeliveries")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldReplayDeliveryHandler := connect.NewUnaryHandler(
+	fanfoldReplayDeliveryHandler := connect.NewUnaryHandlerSimple(
 		FanfoldReplayDeliveryProcedure,
 		svc.ReplayDelivery,
 		connect.WithSchema(fanfoldMethods.ByName("ReplayDelivery")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldRetryDeliveriesNowHandler := connect.NewUnaryHandler(
+	fanfoldRetryDeliveriesNowHandler := connect.NewUnaryHandlerSimple(
 		FanfoldRetryDeliveriesNowProcedure,
 		svc.RetryDeliveriesNow,
 		connect.WithSchema(fanfoldMethods.ByName("RetryDeliveriesNow")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSaveTaskHandler := connect.NewUnaryHandler(
+	fanfoldSaveTaskHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSaveTaskProcedure,
 		svc.SaveTask,
 		connect.WithSchema(fanfoldMethods.ByName("SaveTask")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldTellJobHandler := connect.NewUnaryHandler(
+	fanfoldTellJobHandler := connect.NewUnaryHandlerSimple(
 		FanfoldTellJobProcedure,
 		svc.TellJob,
 		connect.WithSchema(fanfoldMethods.ByName("TellJob")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldKnownJobsHandler := connect.NewUnaryHandler(
+	fanfoldKnownJobsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldKnownJobsProcedure,
 		svc.KnownJobs,
 		connect.WithSchema(fanfoldMethods.ByName("KnownJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListShownHandler := connect.NewUnaryHandler(
+	fanfoldListShownHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListShownProcedure,
 		svc.ListShown,
 		connect.WithSchema(fanfoldMethods.ByName("ListShown")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListSavedHandler := connect.NewUnaryHandler(
+	fanfoldListSavedHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListSavedProcedure,
 		svc.ListSaved,
 		connect.WithSchema(fanfoldMethods.ByName("ListSaved")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListJournalHandler := connect.NewUnaryHandler(
+	fanfoldListJournalHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListJournalProcedure,
 		svc.ListJournal,
 		connect.WithSchema(fanfoldMethods.ByName("ListJournal")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListLogsHandler := connect.NewUnaryHandler(
+	fanfoldListLogsHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListLogsProcedure,
 		svc.ListLogs,
 		connect.WithSchema(fanfoldMethods.ByName("ListLogs")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldAppendStreamHandler := connect.NewUnaryHandler(
+	fanfoldAppendStreamHandler := connect.NewUnaryHandlerSimple(
 		FanfoldAppendStreamProcedure,
 		svc.AppendStream,
 		connect.WithSchema(fanfoldMethods.ByName("AppendStream")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldReadStreamHandler := connect.NewUnaryHandler(
+	fanfoldReadStreamHandler := connect.NewUnaryHandlerSimple(
 		FanfoldReadStreamProcedure,
 		svc.ReadStream,
 		connect.WithSchema(fanfoldMethods.ByName("ReadStream")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldExplainTaskHandler := connect.NewUnaryHandler(
+	fanfoldExplainTaskHandler := connect.NewUnaryHandlerSimple(
 		FanfoldExplainTaskProcedure,
 		svc.ExplainTask,
 		connect.WithSchema(fanfoldMethods.ByName("ExplainTask")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldCreateTokenHandler := connect.NewUnaryHandler(
+	fanfoldCreateTokenHandler := connect.NewUnaryHandlerSimple(
 		FanfoldCreateTokenProcedure,
 		svc.CreateToken,
 		connect.WithSchema(fanfoldMethods.ByName("CreateToken")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListTokensHandler := connect.NewUnaryHandler(
+	fanfoldListTokensHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListTokensProcedure,
 		svc.ListTokens,
 		connect.WithSchema(fanfoldMethods.ByName("ListTokens")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteTokenHandler := connect.NewUnaryHandler(
+	fanfoldDeleteTokenHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteTokenProcedure,
 		svc.DeleteToken,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteToken")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListAuditHandler := connect.NewUnaryHandler(
+	fanfoldListAuditHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListAuditProcedure,
 		svc.ListAudit,
 		connect.WithSchema(fanfoldMethods.ByName("ListAudit")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldSetNamespaceHandler := connect.NewUnaryHandler(
+	fanfoldSetNamespaceHandler := connect.NewUnaryHandlerSimple(
 		FanfoldSetNamespaceProcedure,
 		svc.SetNamespace,
 		connect.WithSchema(fanfoldMethods.ByName("SetNamespace")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldGetNamespaceHandler := connect.NewUnaryHandler(
+	fanfoldGetNamespaceHandler := connect.NewUnaryHandlerSimple(
 		FanfoldGetNamespaceProcedure,
 		svc.GetNamespace,
 		connect.WithSchema(fanfoldMethods.ByName("GetNamespace")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldListNamespacesHandler := connect.NewUnaryHandler(
+	fanfoldListNamespacesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldListNamespacesProcedure,
 		svc.ListNamespaces,
 		connect.WithSchema(fanfoldMethods.ByName("ListNamespaces")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldDeleteNamespaceHandler := connect.NewUnaryHandler(
+	fanfoldDeleteNamespaceHandler := connect.NewUnaryHandlerSimple(
 		FanfoldDeleteNamespaceProcedure,
 		svc.DeleteNamespace,
 		connect.WithSchema(fanfoldMethods.ByName("DeleteNamespace")),
 		connect.WithHandlerOptions(opts...),
 	)
-	fanfoldPurgeRepliesHandler := connect.NewUnaryHandler(
+	fanfoldPurgeRepliesHandler := connect.NewUnaryHandlerSimple(
 		FanfoldPurgeRepliesProcedure,
 		svc.PurgeReplies,
 		connect.WithSchema(fanfoldMethods.ByName("PurgeReplies")),
@@ -3096,7 +3536,7 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 // UnimplementedFanfoldHandler returns CodeUnimplemented from all methods.
 type UnimplementedFanfoldHandler struct{}
 
-func (UnimplementedFanfoldHandler) SubmitJobs(context.Context, *connect.Request[v1.SubmitJobsRequest]) (*connect.Response[v1.SubmitJobsResponse], error) {
+func (UnimplementedFanfoldHandler) SubmitJobs(context.Context, *v1.SubmitJobsRequest) (*v1.SubmitJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SubmitJobs is not implemented"))
 }
 
@@ -3108,139 +3548,139 @@ func (UnimplementedFanfoldHandler) AwaitJobs(context.Context, *connect.BidiStrea
 	return connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AwaitJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error) {
+func (UnimplementedFanfoldHandler) GetJob(context.Context, *v1.GetJobRequest) (*v1.GetJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) FindJob(context.Context, *connect.Request[v1.FindJobRequest]) (*connect.Response[v1.FindJobResponse], error) {
+func (UnimplementedFanfoldHandler) FindJob(context.Context, *v1.FindJobRequest) (*v1.FindJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.FindJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error) {
+func (UnimplementedFanfoldHandler) ListJobs(context.Context, *v1.ListJobsRequest) (*v1.ListJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error) {
+func (UnimplementedFanfoldHandler) CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CountJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error) {
+func (UnimplementedFanfoldHandler) ListRetries(context.Context, *v1.ListRetriesRequest) (*v1.ListRetriesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListRetries is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
+func (UnimplementedFanfoldHandler) GetHistory(context.Context, *v1.GetHistoryRequest) (*v1.GetHistoryResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetHistory is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error) {
+func (UnimplementedFanfoldHandler) ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListProblems is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error) {
+func (UnimplementedFanfoldHandler) ListTasks(context.Context, *v1.ListTasksRequest) (*v1.ListTasksResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListTasks is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) WatchJob(context.Context, *connect.Request[v1.WatchJobRequest], *connect.ServerStream[v1.WatchJobResponse]) error {
+func (UnimplementedFanfoldHandler) WatchJob(context.Context, *v1.WatchJobRequest, *connect.ServerStream[v1.WatchJobResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.WatchJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error) {
+func (UnimplementedFanfoldHandler) CancelJob(context.Context, *v1.CancelJobRequest) (*v1.CancelJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CancelJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error) {
+func (UnimplementedFanfoldHandler) RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RetryJobWithInput(context.Context, *connect.Request[v1.RetryJobWithInputRequest]) (*connect.Response[v1.RetryJobResponse], error) {
+func (UnimplementedFanfoldHandler) RetryJobWithInput(context.Context, *v1.RetryJobWithInputRequest) (*v1.RetryJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryJobWithInput is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error) {
+func (UnimplementedFanfoldHandler) RetryNow(context.Context, *v1.RetryNowRequest) (*v1.RetryNowResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryNow is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error) {
+func (UnimplementedFanfoldHandler) StartJob(context.Context, *v1.StartJobRequest) (*v1.StartJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StartJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PauseJob(context.Context, *connect.Request[v1.PauseJobRequest]) (*connect.Response[v1.PauseJobResponse], error) {
+func (UnimplementedFanfoldHandler) PauseJob(context.Context, *v1.PauseJobRequest) (*v1.PauseJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PauseJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ResumeJob(context.Context, *connect.Request[v1.ResumeJobRequest]) (*connect.Response[v1.ResumeJobResponse], error) {
+func (UnimplementedFanfoldHandler) ResumeJob(context.Context, *v1.ResumeJobRequest) (*v1.ResumeJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ResumeJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ChangeInput(context.Context, *connect.Request[v1.ChangeInputRequest]) (*connect.Response[v1.ChangeInputResponse], error) {
+func (UnimplementedFanfoldHandler) ChangeInput(context.Context, *v1.ChangeInputRequest) (*v1.ChangeInputResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ChangeInput is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ForkJob(context.Context, *connect.Request[v1.ForkJobRequest]) (*connect.Response[v1.ForkJobResponse], error) {
+func (UnimplementedFanfoldHandler) ForkJob(context.Context, *v1.ForkJobRequest) (*v1.ForkJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ForkJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PreviewRerun(context.Context, *connect.Request[v1.PreviewRerunRequest]) (*connect.Response[v1.PreviewRerunResponse], error) {
+func (UnimplementedFanfoldHandler) PreviewRerun(context.Context, *v1.PreviewRerunRequest) (*v1.PreviewRerunResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PreviewRerun is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) BindJob(context.Context, *connect.Request[v1.BindJobRequest]) (*connect.Response[v1.BindJobResponse], error) {
+func (UnimplementedFanfoldHandler) BindJob(context.Context, *v1.BindJobRequest) (*v1.BindJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.BindJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RollJobs(context.Context, *connect.Request[v1.RollJobsRequest]) (*connect.Response[v1.RollJobsResponse], error) {
+func (UnimplementedFanfoldHandler) RollJobs(context.Context, *v1.RollJobsRequest) (*v1.RollJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RollJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) AnnounceWorkflows(context.Context, *connect.Request[v1.AnnounceWorkflowsRequest]) (*connect.Response[v1.AnnounceWorkflowsResponse], error) {
+func (UnimplementedFanfoldHandler) AnnounceWorkflows(context.Context, *v1.AnnounceWorkflowsRequest) (*v1.AnnounceWorkflowsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AnnounceWorkflows is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListWorkflows(context.Context, *connect.Request[v1.ListWorkflowsRequest]) (*connect.Response[v1.ListWorkflowsResponse], error) {
+func (UnimplementedFanfoldHandler) ListWorkflows(context.Context, *v1.ListWorkflowsRequest) (*v1.ListWorkflowsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListWorkflows is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetWorkflow(context.Context, *connect.Request[v1.GetWorkflowRequest]) (*connect.Response[v1.GetWorkflowResponse], error) {
+func (UnimplementedFanfoldHandler) GetWorkflow(context.Context, *v1.GetWorkflowRequest) (*v1.GetWorkflowResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetWorkflow is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DescribeSignal(context.Context, *connect.Request[v1.DescribeSignalRequest]) (*connect.Response[v1.DescribeSignalResponse], error) {
+func (UnimplementedFanfoldHandler) DescribeSignal(context.Context, *v1.DescribeSignalRequest) (*v1.DescribeSignalResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DescribeSignal is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteWorkflow(context.Context, *connect.Request[v1.DeleteWorkflowRequest]) (*connect.Response[v1.DeleteWorkflowResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteWorkflow(context.Context, *v1.DeleteWorkflowRequest) (*v1.DeleteWorkflowResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteWorkflow is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListVersions(context.Context, *connect.Request[v1.ListVersionsRequest]) (*connect.Response[v1.ListVersionsResponse], error) {
+func (UnimplementedFanfoldHandler) ListVersions(context.Context, *v1.ListVersionsRequest) (*v1.ListVersionsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListVersions is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetMap(context.Context, *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error) {
+func (UnimplementedFanfoldHandler) SetMap(context.Context, *v1.SetMapRequest) (*v1.SetMapResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetMap is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error) {
+func (UnimplementedFanfoldHandler) SendSignal(context.Context, *v1.SendSignalRequest) (*v1.SendSignalResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SendSignal is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error) {
+func (UnimplementedFanfoldHandler) AwaitReply(context.Context, *v1.AwaitReplyRequest) (*v1.AwaitReplyResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AwaitReply is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error) {
+func (UnimplementedFanfoldHandler) CreateLink(context.Context, *v1.CreateLinkRequest) (*v1.CreateLinkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CreateLink is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PurgeJob(context.Context, *connect.Request[v1.PurgeJobRequest]) (*connect.Response[v1.PurgeJobResponse], error) {
+func (UnimplementedFanfoldHandler) PurgeJob(context.Context, *v1.PurgeJobRequest) (*v1.PurgeJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PutChunk(context.Context, *connect.Request[v1.PutChunkRequest]) (*connect.Response[v1.PutChunkResponse], error) {
+func (UnimplementedFanfoldHandler) PutChunk(context.Context, *v1.PutChunkRequest) (*v1.PutChunkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PutChunk is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ReadValue(context.Context, *connect.Request[v1.ReadValueRequest], *connect.ServerStream[v1.ReadValueResponse]) error {
+func (UnimplementedFanfoldHandler) ReadValue(context.Context, *v1.ReadValueRequest, *connect.ServerStream[v1.ReadValueResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ReadValue is not implemented"))
 }
 
@@ -3248,310 +3688,310 @@ func (UnimplementedFanfoldHandler) Work(context.Context, *connect.BidiStream[v1.
 	return connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.Work is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PollWork(context.Context, *connect.Request[v1.PollWorkRequest]) (*connect.Response[v1.WorkResponse], error) {
+func (UnimplementedFanfoldHandler) PollWork(context.Context, *v1.PollWorkRequest) (*v1.WorkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PollWork is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SendWork(context.Context, *connect.Request[v1.SendWorkRequest]) (*connect.Response[v1.WorkResponse], error) {
+func (UnimplementedFanfoldHandler) SendWork(context.Context, *v1.SendWorkRequest) (*v1.WorkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SendWork is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PollJobs(context.Context, *connect.Request[v1.PollJobsRequest]) (*connect.Response[v1.AwaitJobsResponse], error) {
+func (UnimplementedFanfoldHandler) PollJobs(context.Context, *v1.PollJobsRequest) (*v1.AwaitJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PollJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListWorkers(context.Context, *connect.Request[v1.ListWorkersRequest]) (*connect.Response[v1.ListWorkersResponse], error) {
+func (UnimplementedFanfoldHandler) ListWorkers(context.Context, *v1.ListWorkersRequest) (*v1.ListWorkersResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListWorkers is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error) {
+func (UnimplementedFanfoldHandler) ListQueues(context.Context, *v1.ListQueuesRequest) (*v1.ListQueuesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListQueues is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ClusterStatus(context.Context, *connect.Request[v1.ClusterStatusRequest]) (*connect.Response[v1.ClusterStatusResponse], error) {
+func (UnimplementedFanfoldHandler) ClusterStatus(context.Context, *v1.ClusterStatusRequest) (*v1.ClusterStatusResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ClusterStatus is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) AddNode(context.Context, *connect.Request[v1.AddNodeRequest]) (*connect.Response[v1.AddNodeResponse], error) {
+func (UnimplementedFanfoldHandler) AddNode(context.Context, *v1.AddNodeRequest) (*v1.AddNodeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AddNode is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RemoveNode(context.Context, *connect.Request[v1.RemoveNodeRequest]) (*connect.Response[v1.RemoveNodeResponse], error) {
+func (UnimplementedFanfoldHandler) RemoveNode(context.Context, *v1.RemoveNodeRequest) (*v1.RemoveNodeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RemoveNode is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) TransferLeadership(context.Context, *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error) {
+func (UnimplementedFanfoldHandler) TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.TransferLeadershipResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.TransferLeadership is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) FinishUpgrade(context.Context, *connect.Request[v1.FinishUpgradeRequest]) (*connect.Response[v1.FinishUpgradeResponse], error) {
+func (UnimplementedFanfoldHandler) FinishUpgrade(context.Context, *v1.FinishUpgradeRequest) (*v1.FinishUpgradeResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.FinishUpgrade is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) HashState(context.Context, *connect.Request[v1.HashStateRequest]) (*connect.Response[v1.HashStateResponse], error) {
+func (UnimplementedFanfoldHandler) HashState(context.Context, *v1.HashStateRequest) (*v1.HashStateResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.HashState is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) NodeHash(context.Context, *connect.Request[v1.NodeHashRequest]) (*connect.Response[v1.NodeHashResponse], error) {
+func (UnimplementedFanfoldHandler) NodeHash(context.Context, *v1.NodeHashRequest) (*v1.NodeHashResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.NodeHash is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetQueue(context.Context, *connect.Request[v1.GetQueueRequest]) (*connect.Response[v1.GetQueueResponse], error) {
+func (UnimplementedFanfoldHandler) GetQueue(context.Context, *v1.GetQueueRequest) (*v1.GetQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetQueue(context.Context, *connect.Request[v1.SetQueueRequest]) (*connect.Response[v1.SetQueueResponse], error) {
+func (UnimplementedFanfoldHandler) SetQueue(context.Context, *v1.SetQueueRequest) (*v1.SetQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error) {
+func (UnimplementedFanfoldHandler) PauseQueue(context.Context, *v1.PauseQueueRequest) (*v1.PauseQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PauseQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error) {
+func (UnimplementedFanfoldHandler) ResumeQueue(context.Context, *v1.ResumeQueueRequest) (*v1.ResumeQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ResumeQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DrainQueue(context.Context, *connect.Request[v1.DrainQueueRequest]) (*connect.Response[v1.DrainQueueResponse], error) {
+func (UnimplementedFanfoldHandler) DrainQueue(context.Context, *v1.DrainQueueRequest) (*v1.DrainQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DrainQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) UndrainQueue(context.Context, *connect.Request[v1.UndrainQueueRequest]) (*connect.Response[v1.UndrainQueueResponse], error) {
+func (UnimplementedFanfoldHandler) UndrainQueue(context.Context, *v1.UndrainQueueRequest) (*v1.UndrainQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.UndrainQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error) {
+func (UnimplementedFanfoldHandler) PurgeQueue(context.Context, *v1.PurgeQueueRequest) (*v1.PurgeQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteQueue(context.Context, *connect.Request[v1.DeleteQueueRequest]) (*connect.Response[v1.DeleteQueueResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteQueue(context.Context, *v1.DeleteQueueRequest) (*v1.DeleteQueueResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteQueue is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListLimits(context.Context, *connect.Request[v1.ListLimitsRequest]) (*connect.Response[v1.ListLimitsResponse], error) {
+func (UnimplementedFanfoldHandler) ListLimits(context.Context, *v1.ListLimitsRequest) (*v1.ListLimitsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListLimits is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetLimit(context.Context, *connect.Request[v1.SetLimitRequest]) (*connect.Response[v1.SetLimitResponse], error) {
+func (UnimplementedFanfoldHandler) SetLimit(context.Context, *v1.SetLimitRequest) (*v1.SetLimitResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetLimit is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteLimit(context.Context, *connect.Request[v1.DeleteLimitRequest]) (*connect.Response[v1.DeleteLimitResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteLimit(context.Context, *v1.DeleteLimitRequest) (*v1.DeleteLimitResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteLimit is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetBudget(context.Context, *connect.Request[v1.SetBudgetRequest]) (*connect.Response[v1.SetBudgetResponse], error) {
+func (UnimplementedFanfoldHandler) SetBudget(context.Context, *v1.SetBudgetRequest) (*v1.SetBudgetResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetBudget is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetBudget(context.Context, *connect.Request[v1.GetBudgetRequest]) (*connect.Response[v1.GetBudgetResponse], error) {
+func (UnimplementedFanfoldHandler) GetBudget(context.Context, *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetBudget is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetSchedule(context.Context, *connect.Request[v1.SetScheduleRequest]) (*connect.Response[v1.SetScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) SetSchedule(context.Context, *v1.SetScheduleRequest) (*v1.SetScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteSchedule(context.Context, *connect.Request[v1.DeleteScheduleRequest]) (*connect.Response[v1.DeleteScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteSchedule(context.Context, *v1.DeleteScheduleRequest) (*v1.DeleteScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PauseSchedule(context.Context, *connect.Request[v1.PauseScheduleRequest]) (*connect.Response[v1.PauseScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) PauseSchedule(context.Context, *v1.PauseScheduleRequest) (*v1.PauseScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PauseSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ResumeSchedule(context.Context, *connect.Request[v1.ResumeScheduleRequest]) (*connect.Response[v1.ResumeScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) ResumeSchedule(context.Context, *v1.ResumeScheduleRequest) (*v1.ResumeScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ResumeSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) TriggerSchedule(context.Context, *connect.Request[v1.TriggerScheduleRequest]) (*connect.Response[v1.TriggerScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) TriggerSchedule(context.Context, *v1.TriggerScheduleRequest) (*v1.TriggerScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.TriggerSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) BackfillSchedule(context.Context, *connect.Request[v1.BackfillScheduleRequest]) (*connect.Response[v1.BackfillScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) BackfillSchedule(context.Context, *v1.BackfillScheduleRequest) (*v1.BackfillScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.BackfillSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PreviewSchedule(context.Context, *connect.Request[v1.PreviewScheduleRequest]) (*connect.Response[v1.PreviewScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) PreviewSchedule(context.Context, *v1.PreviewScheduleRequest) (*v1.PreviewScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PreviewSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetSchedule(context.Context, *connect.Request[v1.GetScheduleRequest]) (*connect.Response[v1.GetScheduleResponse], error) {
+func (UnimplementedFanfoldHandler) GetSchedule(context.Context, *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetSchedule is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error) {
+func (UnimplementedFanfoldHandler) ListSchedules(context.Context, *v1.ListSchedulesRequest) (*v1.ListSchedulesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListSchedules is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListAttempts(context.Context, *connect.Request[v1.ListAttemptsRequest]) (*connect.Response[v1.ListAttemptsResponse], error) {
+func (UnimplementedFanfoldHandler) ListAttempts(context.Context, *v1.ListAttemptsRequest) (*v1.ListAttemptsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListAttempts is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListDead(context.Context, *connect.Request[v1.ListDeadRequest]) (*connect.Response[v1.ListDeadResponse], error) {
+func (UnimplementedFanfoldHandler) ListDead(context.Context, *v1.ListDeadRequest) (*v1.ListDeadResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListDead is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListDeadGroups(context.Context, *connect.Request[v1.ListDeadGroupsRequest]) (*connect.Response[v1.ListDeadGroupsResponse], error) {
+func (UnimplementedFanfoldHandler) ListDeadGroups(context.Context, *v1.ListDeadGroupsRequest) (*v1.ListDeadGroupsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListDeadGroups is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error) {
+func (UnimplementedFanfoldHandler) StartRedrive(context.Context, *v1.StartRedriveRequest) (*v1.StartRedriveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StartRedrive is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) StopRedrive(context.Context, *connect.Request[v1.StopRedriveRequest]) (*connect.Response[v1.StopRedriveResponse], error) {
+func (UnimplementedFanfoldHandler) StopRedrive(context.Context, *v1.StopRedriveRequest) (*v1.StopRedriveResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StopRedrive is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListRedrives(context.Context, *connect.Request[v1.ListRedrivesRequest]) (*connect.Response[v1.ListRedrivesResponse], error) {
+func (UnimplementedFanfoldHandler) ListRedrives(context.Context, *v1.ListRedrivesRequest) (*v1.ListRedrivesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListRedrives is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) StartBulk(context.Context, *connect.Request[v1.StartBulkRequest]) (*connect.Response[v1.StartBulkResponse], error) {
+func (UnimplementedFanfoldHandler) StartBulk(context.Context, *v1.StartBulkRequest) (*v1.StartBulkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.StartBulk is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PreviewBulk(context.Context, *connect.Request[v1.PreviewBulkRequest]) (*connect.Response[v1.PreviewBulkResponse], error) {
+func (UnimplementedFanfoldHandler) PreviewBulk(context.Context, *v1.PreviewBulkRequest) (*v1.PreviewBulkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PreviewBulk is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListBulks(context.Context, *connect.Request[v1.ListBulksRequest]) (*connect.Response[v1.ListBulksResponse], error) {
+func (UnimplementedFanfoldHandler) ListBulks(context.Context, *v1.ListBulksRequest) (*v1.ListBulksResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListBulks is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DiscardJob(context.Context, *connect.Request[v1.DiscardJobRequest]) (*connect.Response[v1.DiscardJobResponse], error) {
+func (UnimplementedFanfoldHandler) DiscardJob(context.Context, *v1.DiscardJobRequest) (*v1.DiscardJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DiscardJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CreateBatch(context.Context, *connect.Request[v1.CreateBatchRequest]) (*connect.Response[v1.CreateBatchResponse], error) {
+func (UnimplementedFanfoldHandler) CreateBatch(context.Context, *v1.CreateBatchRequest) (*v1.CreateBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CreateBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CloseBatch(context.Context, *connect.Request[v1.CloseBatchRequest]) (*connect.Response[v1.CloseBatchResponse], error) {
+func (UnimplementedFanfoldHandler) CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CloseBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ReopenBatch(context.Context, *connect.Request[v1.ReopenBatchRequest]) (*connect.Response[v1.ReopenBatchResponse], error) {
+func (UnimplementedFanfoldHandler) ReopenBatch(context.Context, *v1.ReopenBatchRequest) (*v1.ReopenBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ReopenBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CancelBatch(context.Context, *connect.Request[v1.CancelBatchRequest]) (*connect.Response[v1.CancelBatchResponse], error) {
+func (UnimplementedFanfoldHandler) CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CancelBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PurgeBatch(context.Context, *connect.Request[v1.PurgeBatchRequest]) (*connect.Response[v1.PurgeBatchResponse], error) {
+func (UnimplementedFanfoldHandler) PurgeBatch(context.Context, *v1.PurgeBatchRequest) (*v1.PurgeBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetBatch(context.Context, *connect.Request[v1.GetBatchRequest]) (*connect.Response[v1.GetBatchResponse], error) {
+func (UnimplementedFanfoldHandler) GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetBatch is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListBatches(context.Context, *connect.Request[v1.ListBatchesRequest]) (*connect.Response[v1.ListBatchesResponse], error) {
+func (UnimplementedFanfoldHandler) ListBatches(context.Context, *v1.ListBatchesRequest) (*v1.ListBatchesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListBatches is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListBatchJobs(context.Context, *connect.Request[v1.ListBatchJobsRequest]) (*connect.Response[v1.ListBatchJobsResponse], error) {
+func (UnimplementedFanfoldHandler) ListBatchJobs(context.Context, *v1.ListBatchJobsRequest) (*v1.ListBatchJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListBatchJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetWebhook(context.Context, *connect.Request[v1.SetWebhookRequest]) (*connect.Response[v1.SetWebhookResponse], error) {
+func (UnimplementedFanfoldHandler) SetWebhook(context.Context, *v1.SetWebhookRequest) (*v1.SetWebhookResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetWebhook is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ChangeWebhook(context.Context, *connect.Request[v1.ChangeWebhookRequest]) (*connect.Response[v1.ChangeWebhookResponse], error) {
+func (UnimplementedFanfoldHandler) ChangeWebhook(context.Context, *v1.ChangeWebhookRequest) (*v1.ChangeWebhookResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ChangeWebhook is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListWebhooks(context.Context, *connect.Request[v1.ListWebhooksRequest]) (*connect.Response[v1.ListWebhooksResponse], error) {
+func (UnimplementedFanfoldHandler) ListWebhooks(context.Context, *v1.ListWebhooksRequest) (*v1.ListWebhooksResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListWebhooks is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListDeliveries(context.Context, *connect.Request[v1.ListDeliveriesRequest]) (*connect.Response[v1.ListDeliveriesResponse], error) {
+func (UnimplementedFanfoldHandler) ListDeliveries(context.Context, *v1.ListDeliveriesRequest) (*v1.ListDeliveriesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListDeliveries is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ReplayDelivery(context.Context, *connect.Request[v1.ReplayDeliveryRequest]) (*connect.Response[v1.ReplayDeliveryResponse], error) {
+func (UnimplementedFanfoldHandler) ReplayDelivery(context.Context, *v1.ReplayDeliveryRequest) (*v1.ReplayDeliveryResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ReplayDelivery is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) RetryDeliveriesNow(context.Context, *connect.Request[v1.RetryDeliveriesNowRequest]) (*connect.Response[v1.RetryDeliveriesNowResponse], error) {
+func (UnimplementedFanfoldHandler) RetryDeliveriesNow(context.Context, *v1.RetryDeliveriesNowRequest) (*v1.RetryDeliveriesNowResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryDeliveriesNow is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error) {
+func (UnimplementedFanfoldHandler) SaveTask(context.Context, *v1.SaveTaskRequest) (*v1.SaveTaskResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SaveTask is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error) {
+func (UnimplementedFanfoldHandler) TellJob(context.Context, *v1.TellJobRequest) (*v1.TellJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.TellJob is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error) {
+func (UnimplementedFanfoldHandler) KnownJobs(context.Context, *v1.KnownJobsRequest) (*v1.KnownJobsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.KnownJobs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error) {
+func (UnimplementedFanfoldHandler) ListShown(context.Context, *v1.ListShownRequest) (*v1.ListShownResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListShown is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error) {
+func (UnimplementedFanfoldHandler) ListSaved(context.Context, *v1.ListSavedRequest) (*v1.ListSavedResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListSaved is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error) {
+func (UnimplementedFanfoldHandler) ListJournal(context.Context, *v1.ListJournalRequest) (*v1.ListJournalResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListJournal is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error) {
+func (UnimplementedFanfoldHandler) ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListLogs is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) AppendStream(context.Context, *connect.Request[v1.AppendStreamRequest]) (*connect.Response[v1.AppendStreamResponse], error) {
+func (UnimplementedFanfoldHandler) AppendStream(context.Context, *v1.AppendStreamRequest) (*v1.AppendStreamResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AppendStream is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ReadStream(context.Context, *connect.Request[v1.ReadStreamRequest]) (*connect.Response[v1.ReadStreamResponse], error) {
+func (UnimplementedFanfoldHandler) ReadStream(context.Context, *v1.ReadStreamRequest) (*v1.ReadStreamResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ReadStream is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ExplainTask(context.Context, *connect.Request[v1.ExplainTaskRequest]) (*connect.Response[v1.ExplainTaskResponse], error) {
+func (UnimplementedFanfoldHandler) ExplainTask(context.Context, *v1.ExplainTaskRequest) (*v1.ExplainTaskResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ExplainTask is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error) {
+func (UnimplementedFanfoldHandler) CreateToken(context.Context, *v1.CreateTokenRequest) (*v1.CreateTokenResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CreateToken is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error) {
+func (UnimplementedFanfoldHandler) ListTokens(context.Context, *v1.ListTokensRequest) (*v1.ListTokensResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListTokens is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteToken(context.Context, *connect.Request[v1.DeleteTokenRequest]) (*connect.Response[v1.DeleteTokenResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteToken(context.Context, *v1.DeleteTokenRequest) (*v1.DeleteTokenResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteToken is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListAudit(context.Context, *connect.Request[v1.ListAuditRequest]) (*connect.Response[v1.ListAuditResponse], error) {
+func (UnimplementedFanfoldHandler) ListAudit(context.Context, *v1.ListAuditRequest) (*v1.ListAuditResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListAudit is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) SetNamespace(context.Context, *connect.Request[v1.SetNamespaceRequest]) (*connect.Response[v1.SetNamespaceResponse], error) {
+func (UnimplementedFanfoldHandler) SetNamespace(context.Context, *v1.SetNamespaceRequest) (*v1.SetNamespaceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SetNamespace is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) GetNamespace(context.Context, *connect.Request[v1.GetNamespaceRequest]) (*connect.Response[v1.GetNamespaceResponse], error) {
+func (UnimplementedFanfoldHandler) GetNamespace(context.Context, *v1.GetNamespaceRequest) (*v1.GetNamespaceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetNamespace is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) ListNamespaces(context.Context, *connect.Request[v1.ListNamespacesRequest]) (*connect.Response[v1.ListNamespacesResponse], error) {
+func (UnimplementedFanfoldHandler) ListNamespaces(context.Context, *v1.ListNamespacesRequest) (*v1.ListNamespacesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListNamespaces is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) DeleteNamespace(context.Context, *connect.Request[v1.DeleteNamespaceRequest]) (*connect.Response[v1.DeleteNamespaceResponse], error) {
+func (UnimplementedFanfoldHandler) DeleteNamespace(context.Context, *v1.DeleteNamespaceRequest) (*v1.DeleteNamespaceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.DeleteNamespace is not implemented"))
 }
 
-func (UnimplementedFanfoldHandler) PurgeReplies(context.Context, *connect.Request[v1.PurgeRepliesRequest]) (*connect.Response[v1.PurgeRepliesResponse], error) {
+func (UnimplementedFanfoldHandler) PurgeReplies(context.Context, *v1.PurgeRepliesRequest) (*v1.PurgeRepliesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.PurgeReplies is not implemented"))
 }

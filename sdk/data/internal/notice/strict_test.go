@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -160,7 +158,7 @@ func TestStrict_NeedsAStrictWorkerWhichMayAcceptANotice(t *testing.T) {
 
 func (c *cluster) problems() (text string) {
 	must(0, c.client.Call(c.t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		for _, p := range must(api.ListProblems(ctx, connect.NewRequest(new(apiv1.ListProblemsRequest)))).Msg.Problems {
+		for _, p := range must(api.ListProblems(ctx, new(apiv1.ListProblemsRequest))).Problems {
 			text += p.GetCode() + " " + p.GetEvidence()
 		}
 		return nil
